@@ -59,6 +59,7 @@ nav:
       - tutorials/6_fairness_audit.md
       - tutorials/7_fine_tune_a_language_model.md
       - tutorials/8_from_photos_to_a_private_model.md
+      - tutorials/9_build_a_dashboard.md
   - Course and gallery:
       - The course: course/lessons.md
       - teaching.md

@@ -9,8 +9,8 @@ axe_playwright = pytest.importorskip("axe_playwright_python.sync_playwright",
                                      reason="axe-playwright-python is not installed")
 pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=3), out='runs-axe')\nlab"]
-PAGES = {"Clients": "32,561", "Last run": "The model did not change.",   # what each says once it is there
-         "Privacy": "What the selected run sent", "Runs": "1 run", "Sweep": "Run sweep", "Audit": "",
+PAGES = {"Clients": "32,561", "Selected run": "The model did not change.",   # what each says once it is there
+         "Privacy": "What the selected run sent", "Runs": "1 run", "Audit": "",
          "Export": "We used the UCI Adult census data"}
 CONTROLS = "button|combobox|textbox|checkbox|radio|slider|spinbutton|searchbox"
 NAMELESS = re.compile(rf"^\s*- '?((?:{CONTROLS})(?! \").*)", re.M)

@@ -188,7 +188,7 @@ def test_the_page_shows_the_clauses_that_it_is_sent_for_its_reference(page):
     said = page.locator(".flb-against", has_text="up; down; <i>; open. Why.")
     assert "“First” in round 2" in said.inner_text()
     assert said.locator("b").evaluate_all("all => all.map(b => b.dataset.good ?? null)") == ["true", "false", None]
-    kernel(page, "board.remove(board.reference()); board.flush()")
+    kernel(page, "own.change(against=0); board.show(own); board.flush()")
     said.wait_for(state="detached")
 
 
@@ -204,10 +204,10 @@ def test_amounts_are_rounded_once(page):
     # 123.4 kB twice are 246.8 kB
     enlarge(page, "communication")
     summary = card(page, "communication")
-    assert "Total 247 kB 123 kB upload, 123 kB download" in " ".join(summary.inner_text().split())
+    assert "Total 247 kB Save 123 kB upload, 123 kB download" in " ".join(summary.inner_text().split())
     kernel(page, "board.add(dict(round=2, bytes_up=10_000, bytes_down=20_000_000)); board.flush()")
     until(page, n=2)                               # 0.1334 MB up and 20.1234 MB down
-    assert "Total 20.3 MB 133 kB upload, 20.1 MB download" in " ".join(summary.inner_text().split())
+    assert "Total 20.3 MB Save 133 kB upload, 20.1 MB download" in " ".join(summary.inner_text().split())
 
 
 @pytest.mark.release

@@ -40,7 +40,7 @@ def test_step_then_branch_while_paused_and_after_a_rewind(notebook):
     page.set("Aggregator", "Median")
     page.button("Branch from round 5").click()
     page.wait_for("b.dataset.state === 'done' && b.dataset.others === '8'")
-    page.button("Show all").click()
+    page.other_runs("Compare with", "all recent runs")
     page.wait_for("b.dataset.others === '8,3'")
     assert changes(page) == "[(3, 'attack'), (5, 'aggregate')]"
 

@@ -26,14 +26,17 @@ ASK = """async n => { const k = window.jupyterapp.shell.currentWidget.sessionCon
         await new Promise(r => setTimeout(r, 100)); } return out; }"""
 EMITTED = """import json, time
 emitted = {}
-_add = lab.board.add
-def _noted(row):
-    emitted.setdefault(f"{lab.board._run.number}:{int(row['round'])}", time.time() * 1000)
-    _add(row)
-lab.board.add = _noted"""
+from fedlab_widgets.core.events import Evaluated
+from fedlab_widgets.widgets.lab.plotted_run import PlottedRun
+_hear = PlottedRun.hear
+def _noted(plotted, event):
+    if isinstance(event, Evaluated):
+        emitted.setdefault(f"{plotted.place}:{event.round}", time.time() * 1000)
+    _hear(plotted, event)
+PlottedRun.hear = _noted"""
 
-IDLE = """not (lab.busy or lab._feed.behind or any(each.name.startswith("fedlab") and each.name != "fedlab board"
-                                                  for each in __import__("threading").enumerate()))"""
+IDLE = """not (lab.busy or any(each.name.startswith("fedlab") and each.name != "fedlab board"
+                              for each in __import__("threading").enumerate()))"""
 
 
 class Wire:
@@ -82,6 +85,7 @@ def test_budgets(notebook, server):
     page.until_in_kernel(IDLE)   # the warm-up, which trains a little, has ended
     idle = page.page.evaluate(ASK, 20)
     page.kernel(EMITTED)
+    page.takes(6)
 
     cold = first_point(page, 1)
     asked = page.page.evaluate(ASK, 25)
@@ -122,7 +126,7 @@ def test_budgets(notebook, server):
     add("Stop -> shown", stopped, "ms", 300)
     add("messages while training, both ways", messages, "/s", 20)
     add("bytes while training, both ways", kilobytes, "kB/s", 50)
-    add("board JavaScript", float(page.kernel("print(len(str(lab.board._esm).encode()) / 1000)")), "kB", 170)
+    add("board JavaScript", float(page.kernel("print(len(str(lab.board._esm).encode()) / 1000)")), "kB", 180)
     add("saved notebook with results", (server[1] / "budgets.ipynb").stat().st_size / 1000, "kB", 300)
     missed = abs(seq - int(page.kernel("print(lab.board._seq)")))
     add("sequence gaps left unrepaired", missed, "", 0)
@@ -188,9 +192,14 @@ def test_dragging_the_partition(notebook, settings):
 
 TIMED = """import time
 from fedlab_widgets.widgets.state.runner import Runner
-def timed(runner):
+def timed(is_drawn):
     began = time.perf_counter()
-    runner.start(lab.experiment)
+    if is_drawn:
+        lab.start()
+        runner = lab._state.selected_run.runner
+    else:
+        runner = Runner()
+        runner.start(lab.experiment)
     runner.join()
     print(time.perf_counter() - began)"""
 
@@ -200,13 +209,47 @@ def test_drawing_beside_training(notebook):
     page = notebook("drawing", [IMPORT, CELL])
     page.page.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
     page.kernel(TIMED)
-    seconds = {"Runner()": [], "lab.runner": []}
-    for runner in [*seconds] * 13:
+    page.takes(0)
+    seconds = {False: [], True: []}
+    for is_drawn in [*seconds] * 13:
         page.until_in_kernel(IDLE)
-        page.kernel("lab._reset()")
+        page.kernel("lab._state.clear()")
         page.page.wait_for_timeout(1000)
-        seconds[runner].append(float(page.kernel(f"timed({runner})")))
+        seconds[is_drawn].append(float(page.kernel(f"timed({is_drawn})")))
     ratios = [drawn / plain for plain, drawn in zip(*seconds.values(), strict=True)][1:]
     print(f"\ndrawing: quartiles {[round(each, 2) for each in statistics.quantiles(ratios)]} "
-          f"times {statistics.median(seconds['Runner()']):.2f} s")
+          f"times {statistics.median(seconds[False]):.2f} s")
     page.wait_for("b.dataset.state === 'done' && b.dataset.n === '30'")
+
+
+
+
+# For each stop of the slider: the time from its release to a painted point of another run, in ms.
+RELEASE = """async stops => { const slider = document.querySelector('.fls input[type=range]'), took = [];
+    const board = document.querySelector('.flb'), frame = () => new Promise(requestAnimationFrame);
+    for (const stop of stops) {
+        while (board.dataset.state !== 'done') await frame();
+        await new Promise(done => setTimeout(done, 1500));
+        const before = board.dataset.run;
+        slider.value = stop;
+        slider.dispatchEvent(new Event('input', {bubbles: true}));
+        const began = performance.now();
+        slider.dispatchEvent(new Event('change', {bubbles: true}));
+        while (board.dataset.run === before || +board.dataset.n < 1) await frame();
+        took.push(performance.now() - began);
+    } return took; }"""
+
+
+@pytest.mark.parametrize("setting", ["partition.alpha", "local.lr"])
+def test_releasing_a_live_slider(notebook, setting):
+    page = notebook("live", ["import fedlab_widgets as fl\n"
+                             "e = fl.Experiment(task='digits', partition=fl.Dirichlet(alpha=0.45))\n"
+                             f"lab = fl.Lab(e, show=[{setting!r}], views=['stage', 'convergence'], live=True)\nlab"])
+    page.wait_for("b.dataset.state === 'done'")
+    page.until_in_kernel(IDLE)
+    stops = [*range(1, 11)]
+    for kind in ("new", "trained"):
+        took = page.page.evaluate(RELEASE, stops)
+        print(f"\n{setting}, {kind} value: median {statistics.median(took):.0f} ms, at most {max(took):.0f} ms")
+    assert page.kernel("print(len(lab._state.history.runs))").strip() == "11"
+

@@ -25,7 +25,7 @@ SIX = [({}, "FedAvg", None), ({"Partition": "Dirichlet"}, "Dirichlet", "FedAvg")
        ({"Fairness": "None", "Privacy": "DP-SGD"}, "DP-SGD", "Dirichlet"),
        ({"Privacy": "None", "Attack": "Sign flipping"}, "Sign flipping", "Dirichlet"),
        ({"Aggregator": "Median"}, "Median", "Sign flipping")]
-STROKE = "all => all.map(path => getComputedStyle(path).stroke)"
+STROKE = "path => getComputedStyle(path).stroke"
 
 
 @pytest.fixture
@@ -91,7 +91,9 @@ def test_six_runs_in_a_row(lab):
         train(page)
         expect(find(".flb-old")).to_have_count(0)
         check_screen(page)
-        expect(find(".flb-name")).to_have_text([name for _, name, _ in SIX[:number]])
+        expect(find(".flb-name")).to_have_text([name])
+        assert find(".flb-chip > svg path").first.evaluate(STROKE) == "rgb({}, {}, {})".format(
+            *bytes.fromhex(LIGHT[COLOURS[number - 1]][1:]))
         if reference is None:
             continue
         expect(find("[data-card=convergence] [data-run]")).to_have_text([re.compile(f"{reference}$")])
@@ -106,18 +108,16 @@ def test_six_runs_in_a_row(lab):
             few = json.loads(page.kernel("print([c['held_out'] for c in lab.board.runs()[0].clients])"))
             smallest = find("[data-result]").all_text_contents()[few.index(min(few))]
             assert "±" in smallest or f"% of {min(few)}" in smallest
-    assert find(".flb-chip > svg path").evaluate_all(STROKE) == [
-        "rgb({}, {}, {})".format(*bytes.fromhex(LIGHT[colour][1:])) for colour in COLOURS[:6]]
     assert min(box.bounding_box()["width"] for box in find(".flb-plots .u-over").all()) > 330
 
     find(".flb-slider").fill("3")
     expect(find(".flb-against")).to_contain_text("round 3,")
     check_stage(page, 3)
-    page.page.get_by_role("button", name="Compare with FedAvg").press("Enter")
+    page.other_runs("Compare with", "FedAvg")
     expect(find(".flb-against")).to_contain_text("“FedAvg”")
     check_stage(page, 3, same_clients=False)
     find(".flb-slider").fill("6")
-    page.button("Show all").press("Space")
+    page.other_runs("Compare with", "all recent runs")
     expect(page.board()).to_have_attribute("data-others", "6,6,6,6,6")
     check_screen(page)
     page.command("apputils:change-theme", theme="JupyterLab Dark")

@@ -188,23 +188,24 @@ def test_a_setting_chip_is_edited_removed_and_restored(page):
 def test_a_run_chip_is_selected_renamed_and_removed(page):
     find = open_lab(page)
     first = train(page)
+    names = find(".flb-name")
+    first_name = names.inner_text()
     page.set("Rounds", 3)
     train(page)
-    names = find(".flb-name")
     expect(find(".flb-against")).to_contain_text(first[-1])   # runs that differ in their rounds: at their ends
-    names.last.click()
+    names.click()
     find(".flb-chip input").fill(MARKUP)
     page.page.keyboard.press("Enter")
-    expect(names.last).to_have_text(MARKUP)
+    expect(names).to_have_text(MARKUP)
     page.kernel("second = lab.run.path")
-    names.first.click()
+    page.other_runs("Show", first_name)
     page.wait_for("b.dataset.n === '6' && b.dataset.others === '3'")
     expect(find("[data-card=convergence] .flb-value strong")).to_have_text(first[-1])
     expect(find("[data-key=rounds] input")).to_have_value("6")
     expect(find(".flb-against")).to_contain_text(MARKUP)
     assert not find(".fedlab-lab img").count() and page.page.evaluate("window.ran") is None
-    names.last.press("Delete")
-    expect(names).to_have_count(1)
+    names.press("Delete")
+    expect(names).to_have_text(MARKUP)
     find(".flb-chip").get_by_label("Remove").click()
     expect(names).to_have_count(0)
     page.wait_for("b.dataset.n === '0' && b.dataset.others === ''")
@@ -233,7 +234,8 @@ def test_start_stays_in_sight_beneath_all_settings_in_a_narrow_window(page):
 @pytest.mark.release
 def test_the_saved_page_has_the_stage_the_slider_and_the_baseline(page, chromium, tmp_path):
     find = open_lab(page, f"{SMALL}.changed(attack=fl.SignFlip(liars=(2,)), aggregate=fl.Krum(f=1))")
-    find("[data-key=baseline]").select_option(index=1)
+    baselines = find(".flb-earlier optgroup").last.locator("option")
+    page.other_runs("Train a baseline first", baselines.first.text_content())
     accuracy = train(page, runs=2)
     page.open_page("Export")
     page.button("Save as interactive page").click()
@@ -244,7 +246,9 @@ def test_the_saved_page_has_the_stage_the_slider_and_the_baseline(page, chromium
         saved = context.new_page()
         saved.goto((tmp_path / "run.html").as_uri())
         expect(saved.locator(".flb")).to_have_attribute("data-others", "6")
-        assert {*saved.locator(".flb-name").all_inner_texts()} == {*find(".flb-name").all_inner_texts()}
+        baseline, selected = saved.locator(".flb-name").all_inner_texts()
+        assert selected == find(".flb-name").inner_text()
+        expect(find(".flb-earlier option").first).to_contain_text(baseline)
         for each in (find, saved.locator):
             each(".flb-slider").fill("2")
             expect(each(".flb-stage")).to_have_attribute("data-round", "2")

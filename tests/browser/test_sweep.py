@@ -1,4 +1,4 @@
-"""FedAvg, FedProx and SCAFFOLD across α with three seeds: run, exported and overlaid from the lab."""
+"""FedAvg, FedProx and SCAFFOLD across α with three seeds: run and exported in a panel, and overlaid in the table of runs."""
 
 import csv
 
@@ -6,8 +6,9 @@ import pytest
 
 pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = """import fedlab_widgets as fl
-lab = fl.Lab(fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), rounds=3), out="runs-sweep")
-lab"""
+base = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.Dirichlet(), rounds=3)
+grid = {"method": ["fedavg", "fedprox", "scaffold"], "partition.alpha": [0.1, 1, 10]}
+fl.SweepPanel(base, grid, seeds=3, out="runs-sweep/methods")"""
 LONG = 120_000
 
 
@@ -15,10 +16,8 @@ def test_three_methods_across_alpha_become_a_table_and_a_figure(notebook):
     expect = pytest.importorskip("playwright.sync_api").expect
     page = notebook("sweep", [CELL], width=1366, height=900)
     find = page.page.locator(".jp-OutputArea")
-    page.button("Compare").wait_for(timeout=LONG)
-    page.open_page("Sweep")
-    page.button("Run sweep").click(timeout=LONG)
     panel = find.locator(".fl-sweep")
+    panel.get_by_role("button", name="Start").click(timeout=LONG)
     panel.get_by_text("All runs have ended").wait_for(timeout=LONG)
     cells = panel.get_by_role("gridcell")
     expect(panel.locator("tbody th")).to_have_text(["FedAvg", "FedProx", "SCAFFOLD"])
@@ -42,7 +41,7 @@ def test_three_methods_across_alpha_become_a_table_and_a_figure(notebook):
     assert b"SCAFFOLD & " in files["Table (LaTeX)"] and files["Figure (PDF)"].startswith(b"%PDF")
     panel.scroll_into_view_if_needed()
 
-    page.open_page("Runs")
+    page.cell("fl.RunsTable('runs-sweep')")
     for row in (0, 1):
         find.locator(".flr tbody input").nth(row).click(timeout=LONG)
         expect(find.locator(".flr-bar")).to_contain_text(("is ticked", "2 runs")[row], timeout=LONG)

@@ -6,7 +6,7 @@ pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(out='runs-wishes')\nlab"]
 
 
-def test_search_ask_choose_undo_and_tune(notebook):
+def test_search_ask_choose_and_undo(notebook):
     shown = notebook("wishes", CELLS, width=1366, height=768)
     page = shown.page
     box, reply = page.get_by_role("combobox", name="Search or ask"), page.locator(".fl-search-reply")
@@ -37,11 +37,3 @@ def test_search_ask_choose_undo_and_tune(notebook):
     box.press("Enter")
     page.get_by_label("Batch size").first.wait_for()
     ask("digits, iid, learning rate 0.001, nine rounds, warm up for 5 rounds", "Not applied: “warm up for 5 rounds”")
-    box.press("Escape")
-    shown.open_page("Tuning")
-    shown.button("Tune hyperparameters").click()
-    page.get_by_text("Best of").wait_for(timeout=120_000)
-    page.locator(".fl-tries").wait_for()
-    shown.button("Apply the best").click()
-    page.get_by_text("These settings are now applied").wait_for()
-    assert "True" in shown.kernel("print(lab.experiment.local.lr > 0.01 and lab.run is None)")

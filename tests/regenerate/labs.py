@@ -37,11 +37,12 @@ def statements_of(cells: list[NotebookNode]) -> list[str]:
 
 
 def lab_of(cells: list[NotebookNode]) -> Lab:
-    """The lab that the last cell shows."""
+    """The lab that the last cell shows, or whose parts it shows if it is named `lab`."""
     *before, last = statements_of(cells)
     scope = {"__name__": "__main__"}
     exec("\n".join(before), scope)
-    return eval(last, scope)
+    shown = eval(last, scope)
+    return shown if isinstance(shown, Lab) else scope["lab"]
 
 
 def store_lab(path: Path, index: int) -> None:

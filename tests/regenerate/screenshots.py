@@ -135,6 +135,16 @@ def source_of_a_method(notebook: Callable[..., Page]) -> None:
     save_for_guide(page, "source", ".fedlab-head", ".fedlab-tools")
 
 
+def live_lab(notebook: Callable[..., Page]) -> None:
+    page, _ = opened(notebook, "live", "fl.Experiment(task='digits', partition=fl.Dirichlet(clients=8, alpha=2)), "
+                                       "show=['partition.alpha'], views=['stage', 'convergence'], live=True")
+    page.wait_for("b.dataset.state === 'done'")
+    page.set("Dirichlet α", 0.1)
+    page.wait_for("b.dataset.run == 2 && b.dataset.state === 'done'")
+    page.kernel("await lab.wait()")
+    save_for_guide(page, "live", ".fedlab-head", ".flb-foot")
+
+
 def animation_of_a_branch(notebook: Callable[..., Page]) -> None:
     """Client 3 turns malicious after round 10, and Krum takes over after round 15."""
     page, clip = opened(notebook, "branch", "fl.Experiment(partition=fl.Dirichlet(clients=8, alpha=100.0), rounds=24), "
@@ -219,7 +229,7 @@ def animation_of_curves(notebook: Callable[..., Page]) -> None:
     film.save("vary")
 
 
-NAMES = {"lab": default_run, "guide": steps_of_the_guide, "source": source_of_a_method,
+NAMES = {"lab": default_run, "guide": steps_of_the_guide, "source": source_of_a_method, "live": live_lab,
          "branch": animation_of_a_branch, "one_change": animation_of_six_runs, "vary": animation_of_curves}
 
 

@@ -269,7 +269,7 @@ GLOSSARY: dict[str, Word] = {
         "Repeat a run with another seed to see how large a difference chance produces."),
     "start": Word(
         "Start trains a new model with the current settings.",
-        "At the speed “watch”, the default run takes about eight seconds.",
+        "The first run takes about eight seconds, so that you can watch it.",
         "Run an example, change one setting, and press Start again."),
     "pause": Word(
         "Pause holds the run after the current step. Resume continues it.",
@@ -290,7 +290,7 @@ GLOSSARY: dict[str, Word] = {
     "speed": Word(
         "The speed sets how long a run takes on the screen. It does not change any result.",
         "“watch” spreads 30 rounds over about eight seconds; “full speed” never waits.",
-        "Watch once, then use full speed."),
+        "Choose “watch” to slow down every run, for example in a lecture."),
     "example": Word(
         "An example fills in the settings and trains, to demonstrate one effect.",
         "In the attack example, one client in ten sends a poisoned update.",

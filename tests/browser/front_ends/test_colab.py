@@ -46,26 +46,21 @@ TRAIN = """def train():
 threading.Thread(target=train).start()"""
 
 
-def follows_a_run_a_sweep_and_tuning(page):
+def follows_a_run_and_curves(page):
     page.wait_for("b.dataset.seq >= 0")
     page.takes(0)
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done'")
     page.open_page("Runs")
     page.page.locator(".flr tbody input").first.wait_for(timeout=LONG)
-    page.open_page("Sweep")
-    page.button("Run sweep").click(timeout=LONG)
-    page.page.get_by_text("All runs have ended").wait_for(timeout=LONG)
-    page.open_page("Tuning")
-    page.button("Tune hyperparameters").click(timeout=LONG)
-    page.page.locator(".fl-tries").wait_for(timeout=LONG)
-    page.page.locator("button:enabled", has_text="Tune hyperparameters").wait_for(timeout=LONG)
+    page.kernel("lab.vary('local.lr', [0.01, 0.1], seeds=1)")
+    page.curves(2)
     assert not page.broken and not page.outside
     page.page.evaluate("fedlabPolling.length = 0")   # the next test gets this page
 
 
 def test_the_lab_follows_its_threads(notebook):
-    follows_a_run_a_sweep_and_tuning(notebook("colab-lab", [IMITATION, LAB]))
+    follows_a_run_and_curves(notebook("colab-lab", [IMITATION, LAB]))
 
 
 def test_a_widget_polls_until_it_is_closed(notebook):

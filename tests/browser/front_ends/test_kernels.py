@@ -34,7 +34,8 @@ def test_the_lab_on(version, other_server, tmp_path):
     found = page.kernel("import ipykernel, threading; print(ipykernel.__version__)").strip()
     assert found == version
     page.kernel("heard = []\n"
-                "lab.bar.buttons['pause'].on_click(lambda _: heard.append(threading.current_thread().name))")
+                "lab.board.on_msg(lambda _, message, __: message.get('value') == 'pause'\n"
+                "                 and heard.append(threading.current_thread().name))")
     page.takes(30)
     page.button("Start").click()
     page.wait_for("+b.dataset.n >= 1")

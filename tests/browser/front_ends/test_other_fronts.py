@@ -7,6 +7,8 @@ import sys
 
 import pytest
 
+from ..test_dashboard import DASHBOARD, use_the_dashboard
+
 pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(out='runs')\nlab"]
 WIDE = """() => ['html', '.fedlab-lab', '.jp-OutputArea'].map(s => document.querySelector(s))
@@ -21,10 +23,10 @@ def installed(name: str) -> None:
         pytest.skip(f"{name} is not installed here: pip install {name}")
 
 
-def write(root, name: str) -> None:
+def write(root, name: str, cells=CELLS) -> None:
     import nbformat
 
-    note = nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(c) for c in CELLS])
+    note = nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(c) for c in cells])
     note.metadata["kernelspec"] = {"name": "python3", "display_name": "Python 3", "language": "python"}
     nbformat.write(note, root / f"{name}.ipynb")
 
@@ -36,9 +38,10 @@ def notebook7(front):
     root, open_ = front([sys.executable, "-m", "notebook", *front.open,
                          "--JupyterNotebookApp.expose_app_in_browser=True"])
     write(root, "lab")
+    write(root, "dashboard", [DASHBOARD])
 
-    def ran(width=1400):
-        page = open_("notebooks/lab.ipynb", width)
+    def ran(width=1400, name="lab"):
+        page = open_(f"notebooks/{name}.ipynb", width)
         page.ready()
         page.page.get_by_text("import fedlab_widgets").first.wait_for()   # the cells come after the kernel, at times
         page.run_all()
@@ -52,9 +55,10 @@ def voila(front):
     installed("voila")
     root, open_ = front([sys.executable, "-m", "voila", "{root}", "--Voila.ip=127.0.0.1"], ready="/")
     write(root, "lab")
+    write(root, "dashboard", [DASHBOARD])
 
-    def opened(query="", width=1400):
-        page = open_(f"voila/render/lab.ipynb{query}", width)
+    def opened(query="", width=1400, name="lab"):
+        page = open_(f"voila/render/{name}.ipynb{query}", width)
         page.page.goto(page.url)
         return shown(page)
     opened.root = root
@@ -62,7 +66,6 @@ def voila(front):
 
 
 def shown(page):
-    page.button("Start").wait_for(timeout=120_000)
     page.wait_for("b.dataset.seq >= 0")
     return page
 
@@ -162,3 +165,11 @@ def test_voila_takes_a_file(voila, tmp_path):
     page.wait_for("b.dataset.state === 'done' && b.dataset.n === '30'", 120)
     page.open_page("Fairness")
     page.page.get_by_text(PINNED).wait_for(timeout=60_000)
+
+
+
+
+@pytest.mark.parametrize("front_end", ["notebook7", "voila"])
+def test_the_dashboard_of_the_tutorial(request, front_end):
+    use_the_dashboard(request.getfixturevalue(front_end)(name="dashboard"))
+

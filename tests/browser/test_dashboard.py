@@ -1,0 +1,75 @@
+"""The dashboard of the tutorial, and a live lab, used by mouse."""
+
+import nbformat
+import pytest
+
+from ..regenerate.environment import COURSE
+
+expect = pytest.importorskip("playwright.sync_api").expect
+expect.set_options(timeout=120_000)
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
+TUTORIAL = nbformat.read(COURSE / "tutorials/9_build_a_dashboard.ipynb", 4)
+LIVE, LAYOUT, _ = (cell.source for cell in TUTORIAL.cells if cell.cell_type == "code")
+DASHBOARD = f"{LIVE.rpartition('fl.Lab')[0]}\n{LAYOUT}"
+
+
+def trained(page, run):
+    page.wait_for(f"b.dataset.run == {run} && b.dataset.state === 'done'")
+    return page.page.locator("[data-card=convergence]:visible .flb-value strong").inner_text()
+
+
+def drag(page, slider, share):
+    """Press on a slider, move to a share of its width, and release."""
+    slider.scroll_into_view_if_needed()
+    box, mouse = slider.bounding_box(), page.page.mouse
+    mouse.move(box["x"] + box["width"] / 2, box["y"] + box["height"] / 2)
+    mouse.down()
+    mouse.move(box["x"] + box["width"] * share, box["y"] + box["height"] / 2, steps=4)
+    mouse.up()
+
+
+def use_the_dashboard(page):
+    """Needs only the page, so it also serves front ends that run no further cells."""
+    find = page.page.locator
+    headline = find(".widget-label", has_text="Final test accuracy")
+    first = trained(page, 1)
+    expect(headline).to_contain_text(first)
+    expect(find(".flb-stage:visible")).to_have_count(1)
+    expect(find(".flb-plots canvas:visible")).to_have_count(1)
+
+    drag(page, find(".fls input[type=range]").nth(1), 0.05)  # the learning rate
+    second = trained(page, 2)
+    assert float(second[:-1]) < float(first[:-1]) - 10
+    expect(headline).to_contain_text(second)
+
+    readout = find(".widget-slider .widget-readout")
+    expect(readout).to_have_text("20")
+    readout.fill("3")
+    readout.press("Enter")
+    expect(find(".flb-stage:visible")).to_have_attribute("data-round", "3")
+    assert not page.broken
+
+
+def test_the_dashboard_in_jupyterlab(cell):
+    page = cell(DASHBOARD, 1366, 768)
+    use_the_dashboard(page)
+    assert page.kernel("print(lab.round, lab.run.experiment.local.lr < experiment.local.lr)").split() == ["3", "True"]
+
+    page.enlarge("convergence")
+    with page.page.expect_download() as download:
+        page.page.locator(".flb-large .flb-save").click()
+    assert download.value.path().read_bytes().startswith(b"\x89PNG")
+
+
+@pytest.mark.release
+def test_a_live_lab_shows_an_earlier_value_without_training_and_leaves_a_picture(cell):
+    page = cell(LIVE, 1366, 768)
+    trained(page, 1)
+    slider = page.page.locator(".fls input[type=range]")
+    accuracies = []
+    for stop, run in (("2", 2), ("12", 3), ("2", 2)):
+        slider.fill(stop)
+        accuracies.append(trained(page, run))
+    assert accuracies[0] == accuracies[2] != accuracies[1]
+    expect(page.button("Start")).to_have_count(0)
+    page.page.locator(".fedlab-still").first.wait_for(state="attached")
