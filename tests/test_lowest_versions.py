@@ -31,6 +31,7 @@ def test_a_plain_pytest_passes(tmp_path):
     # The extra for quantisation needs a later torch, so its tests are skipped here.
     project, *tools = PROJECT["optional-dependencies"]["test"]
     project = project.replace("quantisation,", "").replace(PROJECT["name"], str(ROOT))
+    tools.append("torchvision")   # the transformers that go with the lowest huggingface-hub need it for images
     subprocess.run([python, "-m", "pip", "install", "-q", "-c", tmp_path / "lowest.txt", project, *tools], check=True)
     done = subprocess.run([python, "-m", "pytest", "-q", "--disable-warnings"], cwd=ROOT, capture_output=True,
                           text=True)

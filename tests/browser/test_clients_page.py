@@ -8,9 +8,10 @@ pytestmark = [pytest.mark.browser, pytest.mark.slow]
 CELL = """import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab.client_table import ClientTable
 from fedlab_widgets.widgets.form.form import Form
+from fedlab_widgets.widgets.state.settings.first_screen import change_clients
 from fedlab_widgets.widgets.state.settings.partition_preview import Preview
 form = Form(fl.Experiment())
-table = ClientTable(form.submit)
+table = ClientTable(lambda changes: change_clients(form.settings, changes))
 def follow(_=None, **how):
     table.show(form.experiment, Preview.of(form.experiment), **how)
 form.observe(follow, "experiment")
@@ -49,7 +50,7 @@ def test_ticks_reach_the_kernel_and_come_back(cell):
     assert kernel(page, "print(form.experiment.schedule.clients, form.experiment.attack)") == (
         "(0, 1, 2, 4, 5, 6, 7, 8, 9) SignFlip(liars=(7,))")
     kernel(page, "form.show(form.experiment.changed(**{'partition.clients': 5}))")
-    page.page.get_by_text("Clients from 5 on no longer exist and were deselected.").wait_for()
+    page.page.get_by_text("4 of 5 included; none malicious.").wait_for()
     assert page.page.locator(".flc tbody tr").count() == 5
     page.page.get_by_role("button", name="Include all").click()
     page.page.get_by_text("All clients included; none malicious.").wait_for()

@@ -1,5 +1,7 @@
 """The dashboard of the tutorial, and a live lab, used by mouse."""
 
+import re
+
 import nbformat
 import pytest
 
@@ -13,7 +15,7 @@ LIVE, LAYOUT, _ = (cell.source for cell in TUTORIAL.cells if cell.cell_type == "
 DASHBOARD = f"{LIVE.rpartition('fl.Lab')[0]}\n{LAYOUT}"
 
 
-def trained(page, run):
+def trained(page, run="b.dataset.run"):
     page.wait_for(f"b.dataset.run == {run} && b.dataset.state === 'done'")
     return page.page.locator("[data-card=convergence]:visible .flb-value strong").inner_text()
 
@@ -38,7 +40,9 @@ def use_the_dashboard(page):
     expect(find(".flb-plots canvas:visible")).to_have_count(1)
 
     drag(page, find(".fls input[type=range]").nth(1), 0.05)  # the learning rate
-    second = trained(page, 2)
+    expect(find(".fls-number input").nth(1)).to_have_value("0.01")
+    expect(find("[data-card=convergence]:visible .flb-legend")).to_contain_text(re.compile(r"Learning rate 0\.01\b"))
+    second = trained(page)
     assert float(second[:-1]) < float(first[:-1]) - 10
     expect(headline).to_contain_text(second)
 

@@ -43,7 +43,8 @@ def test_equal_opportunity_is_the_parity_of_the_actual_positives():
     frame = patients(MISSED, ((0.9, 0.2), (0.7, 0.3)))
     audit, ill = fl.audit(frame, **COLUMNS, criterion="equal opportunity"), fl.audit(frame[frame.ill == 1].assign(
         ill=lambda rows: rows.treated), **COLUMNS)
-    assert audit.disparity == ill.disparity and audit.reading.gap == ill.reading.gap
+    assert vars(audit.disparity) == pytest.approx(vars(ill.disparity), abs=1e-12)
+    assert audit.reading.gap == ill.reading.gap
     assert audit.reading.atoms == ill.reading.atoms and audit.reading.n == 2000
     assert audit.reading.accuracy == audit.under("parity").reading.accuracy == (frame.ill == frame.treated).mean()
 

@@ -58,7 +58,8 @@ def code_fingerprint(value: Any) -> str:
 def is_user_code(module_name: str | None, spec: ModuleSpec | None = None) -> bool:
     """Whether a module is a notebook, script or project file. `spec` locates one that has not been imported."""
     name = module_name or "__main__"
-    if name.partition(".")[0] in (PACKAGE, "torch", *sys.builtin_module_names):
+    generated = "_remote_module_non_scriptable"   # earlier releases of torch write it to a temporary folder
+    if name.partition(".")[0] in (PACKAGE, "torch", generated, *sys.builtin_module_names):
         return False
     file = getattr(sys.modules.get(name), "__file__", spec and spec.origin) or ""
     return name == "__main__" or not (file.startswith(STDLIB) or re.search(r"(site|dist)-packages", file))

@@ -1,5 +1,6 @@
 """A head on cached features equals a plain loop through the frozen backbone, and never sees stale ones."""
 
+import copy
 import json
 import subprocess
 import sys
@@ -75,7 +76,7 @@ def plain(kind, files, folder):
     import transformers as hf
 
     path = tiny_vit(folder) if kind == "images" else tiny_model(folder, "bert")
-    model = hf.AutoModel.from_pretrained(path)
+    model = copy.deepcopy(hf.AutoModel.from_pretrained(path))  # it may map the file, which is overwritten below
     if kind == "images":
         process = hf.AutoImageProcessor.from_pretrained(path)
         task = fl.from_folder("photos", size=4)
@@ -159,7 +160,7 @@ def test_text_features_are_the_mean_over_the_tokens_without_padding(kind, tmp_pa
 
     path = tiny_model(tmp_path / "model", "gpt2" if kind == "gpt2" else "bert")
     torch.manual_seed(0)
-    model = hf.AutoModel.from_pretrained(path)
+    model = copy.deepcopy(hf.AutoModel.from_pretrained(path))  # it may map the file, which is overwritten below
     if kind == "encoder of t5":
         model = hf.T5Model(hf.T5Config(vocab_size=320, d_model=16, d_kv=8, d_ff=32, num_layers=1, num_heads=2))
     model.eval().save_pretrained(path)  # BERT now has a pooler, which texts must not use

@@ -102,3 +102,8 @@ def test_privacy_is_never_dropped_for_a_method():
     settings = chosen(DIGITS.changed(method="fedrep"), ("method", "fedavg"), ("epsilon", 2))
     choose(settings, "method", "fedrep")
     assert settings.experiment.local.epsilon == 2 and "method" in settings.waiting
+
+
+@pytest.mark.parametrize(("path", "value"), [("local.lr", 0.01), ("partition.clients", 5), ("server.lr", 0.5)])
+def test_a_number_is_no_side_effect_of_itself(path, value):
+    assert choose(Settings(DIGITS.changed(local=fl.SGD(lr=0.1, epochs=1))), path, value) == ""

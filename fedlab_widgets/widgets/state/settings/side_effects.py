@@ -8,6 +8,7 @@ from ....experiments.automatic import automatic_changes
 from ....experiments.experiment import Experiment
 from ...kit import field_texts
 from .main_controls import PART_MENUS, controls, privacy_part, slots_text
+from .trial import slot_of
 
 
 def also_changed(key: str, before: Experiment, chosen: Experiment, after: Experiment) -> str:
@@ -21,7 +22,7 @@ def also_changed(key: str, before: Experiment, chosen: Experiment, after: Experi
         "malicious": ("attack",),
         "epochs": ("local",),
         "privatise": privacy,
-    }.get(key, (key,))
+    }.get(key, (slot_of(key),))
     slots = ("task", "partition", *PART_MENUS, "rounds") if key == "method" else Experiment.model_fields
     changed = [
         slot
