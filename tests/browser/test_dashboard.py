@@ -77,3 +77,11 @@ def test_a_live_lab_shows_an_earlier_value_without_training_and_leaves_a_picture
     assert accuracies[0] == accuracies[2] != accuracies[1]
     expect(page.button("Start")).to_have_count(0)
     page.page.locator(".fedlab-still").first.wait_for(state="attached")
+
+
+@pytest.mark.release
+def test_the_round_picture_opens_among_the_chosen_views(cell):
+    page = cell(LIVE.replace("live=True", "live=True, round_picture=True"), 1366, 768)
+    trained(page, 1)
+    expect(page.page.locator(".flb-inside:visible .fl-vector").first).to_be_attached()
+    expect(page.page.locator(".flb-plot:visible")).to_have_count(2)

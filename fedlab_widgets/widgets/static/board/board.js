@@ -16,7 +16,7 @@ function cards(st, env, model, criterion) {
   const headline = (i, label) => (st.say.headlines[i]?.some(Boolean) ? st.say.headlines[i] : [label, "–", waiting(), ""]);
   const views = () => model.get("views").map((view, _, all) => ({ ...view, key: `view:${view.key}`,
     name: all.length > 1 ? view.title : translate("Method") }));
-  const roomForPath = () => !env.covered() && !env.narrow;
+  const roomForPath = () => !env.covered() && !env.narrow && !env.only;
   const isResult = (view) => view.key === `view:${st.run.view}`;
   function middle() {
     const plots = [...offered(parts, gap, clients), ...views().sort((a, b) => isResult(b) - isResult(a))];
@@ -187,7 +187,8 @@ function render({ model, el }) {
     vary.read();
     env.view = viewOf(staged, env.axis, model.get("all_runs"));
     const cut = env.round === null ? -1 : env.view.now.round.findLastIndex((round) => round <= env.round);
-    Object.assign(env, { cut: cut < 0 || cut === env.view.now.n - 1 ? null : cut, inside: Boolean(model.get("inside")) && !env.only });
+    const isLab = !env.only || env.only.has("foot");   // a single view does not open the round picture with its lab
+    Object.assign(env, { cut: cut < 0 || cut === env.view.now.n - 1 ? null : cut, inside: Boolean(model.get("inside")) && isLab });
     arrange();
     vary.draw(root.firstChild);
     put(problem, ([...standalone].find((each) => each.isConnected) === root && env.controls().problem) || "");

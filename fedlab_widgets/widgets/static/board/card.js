@@ -97,7 +97,8 @@ function makeCard(card, st, env) {
     if (!own.querySelector(".flb-pointed")) readOut("");
   }
   function draw() {
-    const offered = env.only && !env.only.has(card.key) ? [] : showsCurves() ? curves.plots() : card.plots();
+    const isWanted = !env.only || env.only.has(card.key) || (card.key === "beside" && env.inside);
+    const offered = !isWanted ? [] : showsCurves() ? curves.plots() : card.plots();
     plot = offered.find((p) => p.key === picked.get(showsCurves())) || offered[0];
     node.hidden = !plot;
     if (!plot && expanded()) { env.expanded = ""; node.classList.remove("flb-large"); env.redraw(); }
