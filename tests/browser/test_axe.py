@@ -50,7 +50,7 @@ def pages(page):
     """Open the pages beneath the plots one after the other; the name of each."""
     for name, says in PAGES.items():
         page.open_page(name)
-        page.page.wait_for_function(SHOWN, arg=[name, says])
+        page.page.wait_for_function(SHOWN, arg=["Compare" if name == "Runs" else name, says])   # its only page
         yield name
 
 
@@ -103,6 +103,7 @@ def test_words_that_have_something_to_say_can_be_opened(page):
 
 
 def test_a_word_is_opened_by_keyboard_and_is_called_what_it_says(page):
+    page.more()
     word = page.page.locator(".fls").get_by_role("button", name="Rounds", exact=True)
     word.focus()
     page.page.keyboard.press("Enter")

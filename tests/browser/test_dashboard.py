@@ -40,8 +40,8 @@ def use_the_dashboard(page):
     expect(find(".flb-plots canvas:visible")).to_have_count(1)
 
     drag(page, find(".fls input[type=range]").nth(1), 0.05)  # the learning rate
-    expect(find(".fls-number input").nth(1)).to_have_value("0.01")
-    expect(find("[data-card=convergence]:visible .flb-legend")).to_contain_text(re.compile(r"Learning rate 0\.01\b"))
+    expect(find(".fls-number input").nth(1)).to_have_value("0.005")
+    expect(find("[data-card=convergence]:visible .flb-legend")).to_contain_text(re.compile(r"Learning rate 0\.005\b"))
     second = trained(page)
     assert float(second[:-1]) < float(first[:-1]) - 10
     expect(headline).to_contain_text(second)
