@@ -39,6 +39,7 @@ METRICS = {"classification": "error rate", "regression": "mean absolute error"}
 def slices_in_steps(run: StoredRun, on: str | None = None, attributes: pd.DataFrame | None = None,
                     **search: Any) -> Generator[float, None, Slices]:
     """`Run.slices`, which yields the fraction done of predicting and then of searching."""
+    run._supply({})
     return (yield from discover((yield from sample_errors(run, on, attributes)), **search))
 
 

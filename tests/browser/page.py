@@ -222,7 +222,7 @@ class Page:
     def enlarge(self, card: str) -> None:
         """Enlarge a plot, or shrink it again."""
         self.close_more()
-        self.page.locator(f"[data-card={card}] .flb-expand").first.click()
+        self.page.locator(f"[data-card={card}] .flb-expand:visible").first.click()
 
     def client(self, client: int, role: str = "") -> None:
         """Click a client on the stage (-1 is the server), and then the button of a role."""

@@ -85,3 +85,27 @@ def test_the_round_picture_opens_among_the_chosen_views(cell):
     trained(page, 1)
     expect(page.page.locator(".flb-inside:visible .fl-vector").first).to_be_attached()
     expect(page.page.locator(".flb-plot:visible")).to_have_count(2)
+
+
+@pytest.mark.release
+def test_single_controls_and_views_share_a_box(cell):
+    page = cell(
+        "import fedlab_widgets as fl, ipywidgets as w\n"
+        "lab = fl.Lab(fl.Experiment(local=fl.SGD().private(epsilon=1), aggregate=fl.Median()))\n"
+        "lab.client = 1\n"
+        "controls = w.HBox([lab.control(key) for key in ('privatise', 'aggregate', 'local.epsilon')])\n"
+        "w.VBox([controls, w.HBox([lab.view('partition'), lab.view('client')])])",
+        1366,
+        768,
+    )
+    find = page.page.locator
+    privacy, slider = find("[data-key=privatise] select"), find(".fls input[type=range]")
+    expect(find(".flb-client:visible")).to_contain_text("training samples")
+    assert find(".flc").bounding_box()["width"] > 400
+    privacy.select_option("")
+    expect(slider).to_have_count(0)
+    privacy.select_option("private_sgd")
+    expect(slider).to_have_count(1)
+    privacy.select_option("gaussian")
+    expect(find(".fls[data-notice=conflict]")).to_have_count(3)
+    expect(find(".fls-conflict:visible")).to_have_count(1)

@@ -62,6 +62,6 @@ def test_the_search_sets_a_method_and_finds_a_field(cell):
     search.press_sequentially("scaffold", timeout=120_000)
     page.locator(".fl-search").get_by_role("option", name=re.compile("^SCAFFOLD")).first.click()
     page.wait_for_function("() => document.querySelector('[data-key=method] select').value === 'scaffold'")
-    search.fill("learning rate")
-    page.locator(".fl-search").get_by_role("option", name=re.compile("^Learning rate")).first.click()
+    search.fill("batch size")
+    page.locator(".fl-search").get_by_role("option", name=re.compile("^Batch size")).first.click()
     page.locator(".fl-section.fl-is-open", has_text=re.compile("^Local training")).wait_for()

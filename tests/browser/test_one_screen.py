@@ -104,9 +104,9 @@ def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
 
 @pytest.mark.parametrize("arguments", ["projector=True", "show=('partition', 'aggregate'), question='Why?'",
                                        "show=('partition',), question='Why?', projector=True"])
-def test_lessons_and_projectors_show_all_three_plots(page, arguments):
+def test_lessons_and_projectors_show_all_three_plots(page, arguments, tmp_path):
     resized(page, *SIZES[0])
-    cell = f"lab = fl.Lab(fl.Experiment(rounds=2), {arguments})\nlab.bar.speed.value = 0.0\nlab"
+    cell = f"lab = fl.Lab(fl.Experiment(rounds=2), {str(tmp_path)!r}, {arguments})\nlab.bar.speed.value = 0.0\nlab"
     page.page.evaluate(SOURCE, cell)
     page.run_all()
     page.wait_for("b.dataset.seq >= 0 && b.dataset.run == 0")

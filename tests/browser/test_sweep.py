@@ -1,4 +1,4 @@
-"""FedAvg, FedProx and SCAFFOLD across α with three seeds: run and exported in a panel, and overlaid in the table of runs."""
+"""FedAvg, FedProx and SCAFFOLD across α with three seeds: in a sweep panel, and overlaid in the table of runs."""
 
 import csv
 

@@ -19,6 +19,7 @@ from .summaries import FEW_SAMPLES
 
 MOST = 20_000   # results of one run; a longer one keeps every second round, every fourth, and so on
 WIDE = 0.05     # a margin from which a result is shown as uncertain
+ENOUGH = 400    # samples for a metric without a margin; with fewer, that of an accuracy can be wide
 
 
 class ClientResult(NamedTuple):
@@ -90,8 +91,8 @@ class ClientResults:
             if self._metric.is_class_accuracy and samples:
                 low, high = wilson(Rate("", samples, round(value * samples)))
                 margin = round(max(value - low, high - value), 3)
-            found.append(ClientResult(client, samples, float(f"{value:.5g}"), margin,
-                                      samples < FEW_SAMPLES or (margin or 0) >= WIDE, *self._gap(counts, i)))
+            few = samples < ENOUGH if margin is None else samples < FEW_SAMPLES or margin >= WIDE
+            found.append(ClientResult(client, samples, float(f"{value:.5g}"), margin, few, *self._gap(counts, i)))
         return found
 
     @cached_property

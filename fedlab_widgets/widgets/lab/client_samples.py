@@ -22,8 +22,7 @@ from ...experiments.experiment import Experiment
 from ...runs.export.held_out import held_out_batches
 from ...runs.report.headline_metric import headlines_of
 from ...runs.run import Run
-from ...runs.store.run_folder import BEST, SNAPSHOT, RunFolder
-from ...runs.store.trained_model import restored
+from .common_test_set import reported_state
 from .sample_display import IMAGES, displayed, load
 
 Section = dict[str, Any]
@@ -35,7 +34,7 @@ def sample_sections(e: Experiment, run: Run | None, client: int) -> list[Section
         return [{"key": "samples", "note": reason}]
     with one_thread(), cpu_only(run.events if run else ()):
         if run and run.status == "finished":
-            plan, state = restored(RunFolder(run.path), e, BEST if run.selected_round else SNAPSHOT)
+            plan, state = reported_state(run)
             world = plan.world
             predicts = headlines_of(e, run.events)[1].predicts
             is_scored = client in plan.evaluation_clients[scored_clients(plan, state)]

@@ -139,7 +139,9 @@ def _answer(result: JoinResult, record: Record) -> str:
         return translate("Too few samples to tell.")
     if not effect.exceeds_tolerance:
         return translate("Unclear: on these samples, it does about as well alone.")
-    return translate("Unclear: a difference of {size} could be chance.", size=size)
+    if (effect.difference > 0) == record.metric.higher_is_better:
+        return translate("Unclear: better than alone by {size}, which could be chance.", size=size)
+    return translate("Unclear: worse than alone by {size}, which could be chance.", size=size)
 
 
 def _row(name: str, score: Score, record: Record) -> dict[str, Any]:

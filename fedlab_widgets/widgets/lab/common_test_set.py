@@ -6,15 +6,30 @@ import math
 
 import torch
 
+from ...core.errors import BadInput
+from ...core.language import translate
 from ...core.threads import one_thread
+from ...core.types import State
 from ...core.user_code.cpu_only import cpu_only
 from ...core.user_code.user_objects import implements
 from ...engine.metrics.evaluation import predict_alike
 from ...engine.metrics.scoring import Samples, recorded_metrics, score
+from ...engine.plan import Plan
 from ...runs.comparison.record import Record
 from ...runs.run import Run
 from ...runs.store.run_folder import BEST, SNAPSHOT, RunFolder
 from ...runs.store.trained_model import restored
+
+
+def reported_state(run: Run) -> tuple[Plan, State]:
+    """A run's plan, and the state of its reported round. Raises BadInput if the model's code has been edited."""
+    try:
+        run._supply({})
+    except BadInput:
+        raise BadInput(
+            translate("Your code has changed since “{name}” was trained.", name=run.experiment.name)
+        ) from None
+    return restored(RunFolder(run.path), run.experiment, BEST if run.selected_round else SNAPSHOT)
 
 
 def scores_on_test_set(run: Run, only: int | None = None) -> dict[int, float]:
@@ -33,7 +48,7 @@ def scores_on_test_set(run: Run, only: int | None = None) -> dict[int, float]:
         return {}
 
     with one_thread(), cpu_only(run.events), torch.no_grad():
-        plan, state = restored(RunFolder(run.path), experiment, BEST if run.selected_round else SNAPSHOT)
+        plan, state = reported_state(run)
         offsets = plan.logit_offsets(state)
         has_one_model = predict_alike(plan, offsets)
         metric = recorded_metrics(plan.world)[0]

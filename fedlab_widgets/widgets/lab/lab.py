@@ -190,8 +190,8 @@ class Lab(w.VBox):
 
     @property
     def busy(self) -> bool:
-        """Whether a run is in progress, or about to start."""
-        return self._state.is_training
+        """Whether a run or curves are training, or about to start."""
+        return self._state.is_busy
 
     def start(self) -> None:
         """Start a run with the current settings, as the Start button does. `wait` raises if that is refused."""

@@ -84,7 +84,7 @@ class SetupNotice:
 
     def _ways_out(self, conflict: Conflict) -> list[Offer]:
         conflicts = self._lab.conflicts
-        ways = [Offer(label, partial(self._resolve, new)) for label, new in conflict.ways_out]
+        ways = [Offer(label, partial(self._resolve, conflict.path, new)) for label, new in conflict.ways_out]
         cancel = Offer(translate("Cancel"), partial(conflicts.cancel, conflict.path))
         return [*ways, cancel] if conflicts.can_cancel else ways
 
@@ -96,10 +96,14 @@ class SetupNotice:
                 buttons = [*buttons, Offer(translate("Apply the fix"), partial(self._fix, warning.changes[0]))]
         return text, buttons
 
-    def _resolve(self, new: Experiment) -> None:
+    def _resolve(self, key: str, new: Experiment) -> None:
+        from ..state.settings.side_effects import also_changed
+
         before, former = self._settings.choices, self._settings.experiment
         self._settings.resolve(new)
-        self.tell_choice("", before, former)
+        e = self._settings.experiment
+        also = also_changed(key, former, e, e) if key == "method" else ""  # the button names only what was in its way
+        self.tell_choice(also, before, former)
 
     def _fix(self, changes: dict[str, Any]) -> None:
         if problem := self._settings.submit(changes, is_followed=True):

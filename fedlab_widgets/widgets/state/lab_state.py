@@ -278,16 +278,21 @@ class LabState(traitlets.HasTraits):
 
     def code(self) -> str:
         """The Python for the subject: a run with its branches, the curves, or settings that have not been trained."""
-        from ...experiments.python_code import as_python
+        from ...experiments.python_code import as_python, on_one_line
+        from .settings.user_code import outdated_names
 
         with self.changing():
-            entry = self.selected_run
-            if entry and (self.branching.offered or entry.branch_rounds and not self.is_edited):
-                return self.branching.code(entry)
+            entry, (e, run) = self.selected_run, self.subject
             if self.selected_curves and not self.is_edited:
                 return self.selected_curves.code()
-            is_of_settings = not _differ(self.subject.experiment, self.settings.experiment)
-            return as_python(self.settings.experiment if is_of_settings else self.subject.experiment)
+            if entry and (self.branching.offered or entry.branch_rounds and not self.is_edited):
+                code = self.branching.code(entry)
+            else:
+                code = as_python(e if _differ(e, self.settings.experiment) else self.settings.experiment)
+            if run and (names := outdated_names(e)):
+                note = f"# This run used an earlier version of {', '.join(names)}. Define that again to reproduce it."
+                return f"{on_one_line(note)}\n{code}"
+            return code
 
     @property
     def _is_live_due(self) -> bool:

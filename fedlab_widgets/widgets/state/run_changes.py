@@ -163,7 +163,7 @@ def _change(former: Experiment, e: Experiment, path: str) -> Change:
     if path == "schedule.clients":   # without a list, every client participates
         before, after = (translate("All clients") if text == _brief(None) else text for text in (before, after))
     if is_supplied(value) and before == after:
-        return Change(path, translate("{name} was changed", name=after), after)
+        return Change(path, translate("{name} was changed", name=after), translate("{name}, edited", name=after))
     label = translate(CONTROLS[path][0]) if path in CONTROLS else field_texts.label(holder, field)
     if path == "schedule.sampler" and (share := _new_participation(former, e)):
         name = share

@@ -153,7 +153,7 @@ function makeField(key, kind, model, send) {
       input.ariaInvalid = control.waits ? "true" : null;
     }
   }
-  return { node, draw, visit: made.visit, focus: () => made.inputs.at(-1).focus() };
+  return { node, kind, draw, visit: made.visit, focus: () => made.inputs.at(-1).focus() };
 }
 
 function render({ model, el }) {
@@ -173,7 +173,7 @@ function render({ model, el }) {
   // A lesson's controls follow its choices. Those that stay are not moved, so they keep the focus.
   function arrange({ controls }) {
     const cells = model.get("cells").map((keys) => keys.filter((key) => controls[key]));
-    for (const key of Object.keys(fields).filter((each) => !cells.flat().includes(each))) {
+    for (const key of Object.keys(fields).filter((each) => !cells.flat().includes(each) || fields[each].kind !== controls[each].kind)) {
       fields[key].node.remove();
       delete fields[key];
     }

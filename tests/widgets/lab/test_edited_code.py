@@ -8,7 +8,10 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec import part
+from fedlab_widgets.runs.sample_errors import slices_in_steps
+from fedlab_widgets.widgets.lab.client_samples import sample_sections
 from fedlab_widgets.widgets.state import actions, run_changes
+from fedlab_widgets.widgets.state.curves import actions as curves
 
 pytestmark = pytest.mark.slow
 BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic", rounds=1)
@@ -146,3 +149,30 @@ def test_a_redefined_function_keeps_the_keywords_that_it_still_has(decorator, ce
     new = cell(rule.format("scale=1.0, added=1"))
     part = lab.form.settings.current().aggregate
     assert part.value is new and part.keyword_values == {"scale": 0.5, "added": 1}
+
+
+@pytest.mark.parametrize("edit", ["module", "factory"])
+def test_a_run_of_an_earlier_model_is_not_mistaken_for_one_of_the_present(cell, lab, edit):
+    code = EDITS[edit][1]
+    lab.experiment = BASE.changed(net=cell(code.format(1)))
+    run = started(lab)
+    shown, mistakes = lab._state.code(), sample_sections(run.experiment, run, 0)[1]
+    assert not shown.startswith("#")
+    cell(code.format(-1))
+    note, _, rest = lab._state.code().partition("\n")
+    assert note.startswith("#") and rest == shown
+    if edit == "module":   # the run has a copy of it
+        assert sample_sections(run.experiment, run, 0)[1] == mistakes
+        return
+    with pytest.raises(fl.BadInput):
+        sample_sections(run.experiment, run, 0)
+    with pytest.raises(fl.BadInput):
+        [*slices_in_steps(run)]
+
+
+def test_a_run_whose_model_is_lost_gets_no_curves(lab):
+    lost = fl.TorchModule(title="Net", sha256="0" * 64, code_sha256="0" * 64)
+    lab._state.settings.load(BASE.model_copy(update={"net": lost}))
+    with pytest.raises(fl.BadInput, match="Net"):
+        curves.repeat(lab._state, {"former": lab.experiment, "present": BASE})
+    assert lab._state.history.variations == ()

@@ -6,6 +6,7 @@ import random
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.widgets.state.settings.conflicts import Conflicts
 from fedlab_widgets.widgets.state.settings.first_screen import choose, set_role
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
 from fedlab_widgets.widgets.state.settings.settings import Settings
@@ -107,3 +108,38 @@ def test_privacy_is_never_dropped_for_a_method():
 @pytest.mark.parametrize(("path", "value"), [("local.lr", 0.01), ("partition.clients", 5), ("server.lr", 0.5)])
 def test_a_number_is_no_side_effect_of_itself(path, value):
     assert choose(Settings(DIGITS.changed(local=fl.SGD(lr=0.1, epochs=1))), path, value) == ""
+
+
+@pytest.mark.parametrize("method", ["dp-sgd-local", "dp-fedavg"])
+@pytest.mark.parametrize("is_chosen", [True, False])
+def test_a_private_method_keeps_the_users_epsilon_and_their_privacy_returns(method, is_chosen):
+    private = DIGITS.changed(local=fl.SGD().private(epsilon=0.5))
+    settings = chosen(DIGITS, ("epsilon", 0.5)) if is_chosen else Settings(private)
+    before = settings.experiment
+    choose(settings, "method", method)
+    e = settings.experiment
+    assert (e.name, (e.privatise or e.local).epsilon) == (method, 0.5)
+    choose(settings, "method", "fedavg")
+    assert settings.experiment == before
+
+
+def test_a_method_announces_that_it_replaces_the_users_learning_rate():
+    assert "0.2" in choose(chosen(DIGITS, ("local.lr", 0.02)), "method", "dp-sgd-local")
+    assert choose(Settings(DIGITS), "method", "dp-sgd-local") == ""
+
+
+@pytest.mark.slow
+def test_a_way_out_for_a_method_does_not_make_its_parts_the_users_choices():
+    settings = chosen(fl.Experiment(aggregate=fl.Median()), ("fairness", "reweigh"), ("epsilon", 1))
+    before = settings.experiment
+    choose(settings, "method", "dp-fedavg")
+    settings.resolve(Conflicts(settings).find().ways_out[0][1])
+    assert (settings.experiment.privatise.epsilon, settings.experiment.fairness) == (1, ())
+    choose(settings, "method", "fedavg")
+    assert settings.experiment == before.changed(fairness=())
+
+
+def test_a_number_that_returns_to_its_automatic_value_is_automatic_again():
+    rate = DIGITS.local.lr
+    assert chosen(DIGITS, ("local.lr", rate * 2), ("local.lr", rate)).experiment == DIGITS
+    assert "local.lr" not in chosen(DIGITS, ("local.lr", rate)).experiment.automatic

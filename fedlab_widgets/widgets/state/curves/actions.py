@@ -9,6 +9,7 @@ from typing import Any
 from ....core.errors import BadInput
 from ....core.language import translate
 from ....core.types import Stop
+from ....core.user_code.user_objects import refreshed
 from ....experiments.experiment import Experiment
 from .. import actions
 from ..lab_state import RUN_IN_PROGRESS, LabState
@@ -142,6 +143,7 @@ def _checked_axis(state: LabState, control: str) -> Axis:
 
 def _add_figure(state: LabState, axis: Axis, seeds: Any, patience: float) -> None:
     variation = Variation(axis, [CurveSweep(axis, state.settings.copy())], seeds)
+    refreshed(state.settings.experiment)  # raises for an object that a restart has lost, before anything changes
     state.history.add_variation(variation)
     state.select(variation, with_settings=False)
     train(state, variation, patience)

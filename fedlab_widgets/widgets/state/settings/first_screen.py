@@ -6,8 +6,10 @@ from functools import partial
 from typing import Any
 
 from ....core.errors import BadInput
+from ....core.spec.auto import AUTO
 from ....experiments import editing
 from ....experiments.methods.algorithm import SHARED_SLOTS
+from ....experiments.paths import value_at
 from ....parts.task.base import Task
 from ....parts.task.benchmarks.downloadable import Downloadable
 from .choices import ROLES, Choice
@@ -66,7 +68,8 @@ def choice_of(settings: Settings, key: str, value: Any) -> Choice:
         return privacy_choice(settings.experiment, key, value, settings.held_at("privatise"), partial(_runs, settings))
     if key in CONTROLS and isinstance(value, str):
         value = settings.supplied(key).get(value, value)
-    return choice_for(settings.experiment, key, value)
+    choice = choice_for(settings.experiment, key, value)
+    return Choice(choice.key, AUTO, is_edit=True) if _returns_to_automatic(settings, choice) else choice
 
 
 def choose_dataset(settings: Settings, entry: str | Task, is_followed: bool = False) -> None:
@@ -108,6 +111,15 @@ def waiting_values(settings: Settings) -> dict[str, Any]:
     if privacy := values.get("privatise"):
         values |= {"privatise": privacy[0], "epsilon": epsilon_of(privacy)}
     return values | ({"task": settings.awaited_data} if settings.awaited_data else {})
+
+
+def _returns_to_automatic(settings: Settings, choice: Choice) -> bool:
+    """Whether an edited number is set back to its automatic value. A live lab then finds the run that had it."""
+    path = choice.key
+    if not choice.is_edit or path in settings.experiment.automatic or path not in settings.choices.start.automatic:
+        return False
+    automatic = settings.tried({path: AUTO})[0]
+    return automatic is not None and value_at(automatic, path) == choice.value
 
 
 def _make(settings: Settings, choice: Choice, key: str) -> None:

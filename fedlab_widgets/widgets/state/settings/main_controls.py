@@ -232,5 +232,6 @@ def value_text(key: str, control: Control) -> str:
 
 def slots_text(e: Experiment, slots: Iterable[str]) -> str:
     """Some slots with their values: "Aggregator → Krum, f 3"."""
-    return "; ".join(f"{field_texts.label(Experiment, slot)} → {numerals(field_texts.brief(getattr(e, slot)))}"
+    values = dict(e) | {"privatise": e.privatise or privacy_part(e)[1]}   # DP-SGD stands in another slot
+    return "; ".join(f"{field_texts.label(Experiment, slot)} → {numerals(field_texts.brief(values[slot]))}"
                      for slot in slots)

@@ -15,8 +15,10 @@ from ....experiments.recipes import BOOK
 from ....experiments.remedies import remedies
 from ....experiments.supplied import supplied_in
 from ...kit.field_types import begun
+from .main_controls import privacy_part
 from .trial import Changes, slot_of
 from .user_code import OWN
+from .ways_out import unchecked
 
 
 def is_scenario(name: str) -> bool:
@@ -40,7 +42,23 @@ def method_changes(e: Experiment, name: str) -> Changes:
     if name in BOOK and is_scenario(name) or isinstance(changes[METHOD], str):
         return changes
     taken = {*changes[METHOD].parts, *map(slot_of, changes)}
-    return {slot: part for slot, part in _other_menus(e).items() if slot not in taken} | changes
+    changes = {slot: part for slot, part in _other_menus(e).items() if slot not in taken} | changes
+    return changes | _kept_budget(e, changes)
+
+
+def _kept_budget(e: Experiment, changes: Changes) -> Changes:
+    """A private method takes over the user's ε, as an entry of the Privacy menu does."""
+    budget = _epsilon(e)
+    if budget is None or is_method(e.name) and budget == _epsilon(BOOK[e.name].experiment):
+        return {}
+    new = unchecked(e, changes)
+    if new is None or _epsilon(new) in (None, budget):
+        return {}
+    return {f"{privacy_part(new)[0]}.epsilon": budget}
+
+
+def _epsilon(e: Experiment) -> float | None:
+    return getattr(privacy_part(e)[1], "epsilon", None)
 
 
 def _without_former_recipe(e: Experiment, setting: Experiment) -> Changes:

@@ -271,7 +271,10 @@ class Settings(traitlets.HasTraits):
         values = {key: wanted[key].value for key in ("method", *PART_MENUS) if wanted[key].value != now[key].value}
         if "privatise" in values:
             values["privatise"] = values["privatise"], wanted["epsilon"].value
-        yield [Choice(key, value) for key, value in values.items()]
+        entries = [Choice(key, value) for key, value in values.items()]
+        if "method" in values and len(entries) > 2:  # what the method brings is no choice, and must leave with it
+            yield from ([entries[0], other] for other in entries[1:])
+        yield entries
         if e.name == self.experiment.name:
             for deep in (True, False):
                 yield [Choice(path, value, is_edit=True) for path, value in edits(self.experiment, e, deep)]

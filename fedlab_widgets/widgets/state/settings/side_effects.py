@@ -6,9 +6,11 @@ from ....core.language import numerals, translate
 from ....core.spec.auto import written_alike
 from ....experiments.automatic import automatic_changes
 from ....experiments.experiment import Experiment
+from ....experiments.methods.recipes import defining, is_method
+from ....experiments.methods.swap import separate
 from ...kit import field_texts
 from .main_controls import PART_MENUS, controls, privacy_part, slots_text
-from .trial import slot_of
+from .trial import USUAL, slot_of
 
 
 def also_changed(key: str, before: Experiment, chosen: Experiment, after: Experiment) -> str:
@@ -23,7 +25,7 @@ def also_changed(key: str, before: Experiment, chosen: Experiment, after: Experi
         "epochs": ("local",),
         "privatise": privacy,
     }.get(key, (slot_of(key),))
-    slots = ("task", "partition", *PART_MENUS, "rounds") if key == "method" else Experiment.model_fields
+    slots = _beside_method(before, after) if key == "method" else Experiment.model_fields
     changed = [
         slot
         for slot in slots
@@ -41,6 +43,15 @@ def also_changed(key: str, before: Experiment, chosen: Experiment, after: Experi
     if "local" not in changed:
         sentences.append(automatic_numbers(before, after))
     return " ".join(sentences).strip()
+
+
+def _beside_method(before: Experiment, after: Experiment) -> list[str]:
+    """The slots whose change a method announces. The optimiser is one if the method replaces the user's numbers."""
+    slots = ["task", "partition", *PART_MENUS, "rounds"]
+    sets_optimiser = is_method(after.name) and "local" in map(slot_of, defining(after.name))
+    if sets_optimiser and not written_alike(separate(before)[1].local, USUAL.local):
+        slots.append("local")
+    return slots
 
 
 def automatic_numbers(former: Experiment, e: Experiment) -> str:

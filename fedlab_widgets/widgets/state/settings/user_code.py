@@ -5,10 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from ....core.errors import BadInput
-from ....core.spec.part import Part, catalogue_key
-from ....core.user_code.redefinitions import rebound, redefines
+from ....core.spec.part import Part, catalogue_key, parts_in
+from ....core.user_code.fingerprint import code_fingerprint
+from ....core.user_code.redefinitions import outdated, rebound, redefines
 from ....core.user_code.user_function import UserFunction
 from ....core.user_code.user_objects import UserObject, known, outdated_code
+from ....experiments.experiment import Experiment
 from ....experiments.supplied import settings_of
 
 CODE_SLOTS = ("net", "local", "aggregate")
@@ -46,3 +48,12 @@ def _with_settings(new: UserObject, old: UserObject) -> UserObject:
     """A redefinition with the settings of the old part, except for keywords that it no longer has."""
     names = {*type(new).model_fields, *(new.keyword_values if isinstance(new, UserFunction) else ())}
     return new.model_copy(update={name: value for name, value in settings_of(old).items() if name in names})
+
+
+def outdated_names(e: Experiment) -> list[str]:
+    """The names of the user's objects in an experiment that now stand for other code, or are not defined."""
+    def is_outdated(part: UserObject) -> bool:
+        return not part.available or bool(outdated(part.value)) or code_fingerprint(part.value) != part.code_sha256
+
+    return [part.title for part in parts_in(e)
+            if isinstance(part, UserObject) and part.slot in CODE_SLOTS and is_outdated(part)]
