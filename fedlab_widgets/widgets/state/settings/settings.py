@@ -136,7 +136,10 @@ class Settings(traitlets.HasTraits):
         with self.mutex:
             for choices in self._explanations(e):
                 choices = replace(choices, is_followed=True)
-                is_alike = choices.made != self.choices.made and have_same_entries(choices.experiment, e)
+                has_clients = (choices.experiment.partition, choices.experiment.schedule) == (e.partition, e.schedule)
+                is_alike = (
+                    choices.made != self.choices.made and has_clients and have_same_entries(choices.experiment, e)
+                )
                 if choices.experiment == e or is_alike and not self.adjusted(choices.experiment, choices)[1].problems:
                     self.restore(choices)
                     return
