@@ -32,7 +32,7 @@ OUT = """() => { const lab = document.querySelector('.fedlab-lab'), end = lab.ge
 @pytest.fixture(scope="module")
 def page(shared_notebook):
     """The lab after a run, for all tests: every line of the settings open."""
-    shown = shared_notebook("axe", CELLS, height=3000)
+    shown = shared_notebook("axe", CELLS, width=2000, height=3000)   # so wide that the stage stays in sight
     shown.button("Start").wait_for(timeout=120_000)
     shown.wait_for("b.dataset.seq >= 0")
     shown.takes(0)

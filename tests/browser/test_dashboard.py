@@ -1,7 +1,5 @@
 """The dashboard of the tutorial, and a live lab, used by mouse."""
 
-import re
-
 import nbformat
 import pytest
 
@@ -41,7 +39,7 @@ def use_the_dashboard(page):
 
     drag(page, find(".fls input[type=range]").nth(1), 0.05)  # the learning rate
     expect(find(".fls-number input").nth(1)).to_have_value("0.005")
-    expect(find("[data-card=convergence]:visible .flb-legend")).to_contain_text(re.compile(r"Learning rate 0\.005\b"))
+    expect(find("[data-card=convergence]:visible .flb-legend")).to_contain_text("Learning rate 0.005")
     second = trained(page)
     assert float(second[:-1]) < float(first[:-1]) - 10
     expect(headline).to_contain_text(second)

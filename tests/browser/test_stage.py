@@ -1,6 +1,7 @@
 """The stage, the chips and the comparison of runs: in the lab, after a reload, and on a saved page. One kernel."""
 
 import json
+from uuid import uuid4
 
 import pytest
 
@@ -51,7 +52,8 @@ def show(page, code):
 
 
 def open_lab(page, arguments=SMALL):
-    find = show(page, f"import fedlab_widgets as fl\nlab = fl.Lab({arguments}, out='runs-stage')\nlab")
+    """In a folder of its own, so that it does not take over the runs of the test before."""
+    find = show(page, f"import fedlab_widgets as fl\nlab = fl.Lab({arguments}, out='runs-{uuid4()}')\nlab")
     find(".fls[aria-busy=false]").wait_for(timeout=120_000)
     page.wait_for("b.querySelector('.flb-stage').targets.length")
     page.takes(0)
@@ -181,7 +183,8 @@ def test_a_setting_chip_is_edited_removed_and_restored(page):
     page.kernel("assert lab.experiment == fl.Experiment(rounds=9)")
     page.button("Undo").click()
     rate.first.click()
-    expect(find(".fl-form").get_by_label("Learning rate").and_(find("input")).first).to_have_value("0.03")
+    expect(find("[data-key='local.lr'] input")).to_be_focused()
+    expect(find("[data-key='local.lr'] input")).to_have_value("0.03")
 
 
 @pytest.mark.release

@@ -81,6 +81,7 @@ def from_start_to_what_if(page, name: str) -> None:
     page.page.wait_for_function("html => document.querySelector('.flc tbody tr').innerHTML !== html", arg=before)
     page.set("Partition", "By group")
     page.page.wait_for_function("html => document.querySelector('.flc tbody tr').innerHTML === html", arg=before)
+    page.more()
     page.page.locator(".fls .fl-word", has_text="Partition").focus()
     page.page.keyboard.press("Enter")
     page.page.get_by_role("dialog", name="what is Partition?").wait_for(timeout=10_000)
