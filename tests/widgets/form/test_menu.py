@@ -173,8 +173,16 @@ def test_a_list_says_what_is_in_it_already_and_what_the_choice_would_do():
 def test_whatever_is_off_is_one_choice_elsewhere_away(name):
     """Else disabling would shut a door: two choices of which each is off because of the other."""
     host, usual = host_of(fl.recipe(name)), fl.Experiment()
-    elsewhere = {slot: host_of(new) for slot in (*SLOTS, "probe", "net")
-                 if (new := host.settings.tried({slot: getattr(usual, slot)})[0])}
+
+    def with_default(slot):
+        """By its menu, which offers what else must change where two parts need each other."""
+        changes = {slot: getattr(usual, slot)}
+        if new := host.settings.tried(changes)[0]:
+            return new
+        found = host.beside(changes)
+        return found and host.settings.tried(found[1])[0]
+
+    elsewhere = {slot: host_of(new) for slot in (*SLOTS, "probe", "net") if (new := with_default(slot))}
     for slot in SLOTS:
         held = getattr(host.experiment, slot)
         values = {key: [*held, key] if isinstance(held, tuple) else key for key in catalogue(slot)

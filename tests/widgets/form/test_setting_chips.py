@@ -126,7 +126,9 @@ def test_fedavg_after_any_scenario_or_recipe_is_fedavg_or_waits(form, experiment
     for e in experiments:
         form.show(e)
         form.choose_method("fedavg")
-        assert form.problem or form.experiment.method == fl.FedAvg(), e.name
+        own = dict(form.experiment.method.defined())   # the Method menu keeps the aggregator and the compression
+        is_fedavg = type(form.experiment.method) is fl.FedAvg and own.keys() <= {"aggregate", "encode"}
+        assert form.problem or is_fedavg, e.name
         assert form.experiment.privatise == e.privatise
 
 
