@@ -49,12 +49,12 @@ def use_the_dashboard(page):
     readout.fill("3")
     readout.press("Enter")
     expect(find(".flb-stage:visible")).to_have_attribute("data-round", "3")
-    assert not page.broken
 
 
 def test_the_dashboard_in_jupyterlab(cell):
     page = cell(DASHBOARD, 1366, 768)
     use_the_dashboard(page)
+    assert not page.broken
     assert page.kernel("print(lab.round, lab.run.experiment.local.lr < experiment.local.lr)").split() == ["3", "True"]
 
     page.enlarge("convergence")

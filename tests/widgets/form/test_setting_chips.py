@@ -126,8 +126,8 @@ def test_fedavg_after_any_scenario_or_recipe_is_fedavg_or_waits(form, experiment
     for e in experiments:
         form.show(e)
         form.choose_method("fedavg")
-        own = dict(form.experiment.method.defined())   # the Method menu keeps the aggregator and the compression
-        is_fedavg = type(form.experiment.method) is fl.FedAvg and own.keys() <= {"aggregate", "encode"}
+        method = form.experiment.method   # the Method menu keeps the aggregator and the compression
+        is_fedavg = type(method) is fl.FedAvg and dict(method.defined()).keys() <= {"aggregate", "encode"}
         assert form.problem or is_fedavg, e.name
         assert form.experiment.privatise == e.privatise
 
