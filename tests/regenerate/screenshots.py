@@ -85,20 +85,19 @@ def steps_of_the_guide(notebook: Callable[..., Page]) -> None:
     page.page.set_viewport_size({"width": 1200, "height": 830})
     page.takes(0)
 
-    def train(button, runs=1):
-        last = int(page.data()["run"]) + runs
+    def train(button, last):
         page.button(button).click()
         page.wait_for(f"b.dataset.run == {last} && b.dataset.state === 'done'", 300)
         page.kernel("await lab.wait()")
         page.page.locator(".fedlab-lab").evaluate("lab => lab.scrollIntoView()")
 
-    train("Start")
+    train("Start", 1)
     save_for_guide(page, "run", ".fedlab-head", ".flb-foot")
 
     page.client(3, "Malicious")
     page.page.keyboard.press("Escape")
     page.set("Aggregator", "Krum")
-    train("Start")
+    train("Start", 2)
     save_for_guide(page, "stage", ".flb-stage")
 
     page.button("Updates").click()
@@ -120,7 +119,7 @@ def steps_of_the_guide(notebook: Callable[..., Page]) -> None:
     page.page.locator(".fls-more").click()
     page.set("Dataset", "Adult")
     page.set("Fairness", "Reweighing")
-    train("Show me where this matters", runs=2)
+    train("Show me where this matters", 4)   # the baseline is run 3
     save_for_guide(page, "plots", ".flb-grid")
     assert not page.broken
 
