@@ -238,7 +238,10 @@ def test_any_two_choices_leave_the_screen_true(screen):
     entries = [(key, value) for key in PART_MENUS for value, *_ in s.lab.setup.menus[key]]
     for (a, x), (b, y) in draw.sample([*itertools.permutations(entries, 2)], 60):
         s.lab.form.show(DIGITS)
-        first = controls(s.set(**{a: x}), 10)[a].value
+        shown = controls(s.set(**{a: x}), 10)
+        if not shown[b].path:   # it is disabled, as Compression is under a secure sum
+            continue
+        first = shown[a].value
         second = controls(s.set(**{b: y}), 10)
         assert s.notice["kind"] != "error", (x, y, s.notice)
         assert second[b].value == y or s.notice["kind"] == "conflict", (x, y)
