@@ -14,7 +14,7 @@ from torch.utils.data import DataLoader, TensorDataset
 
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.data.own_data import YourFile
-from fedlab_widgets.widgets.form.task_field import _method_for
+from fedlab_widgets.widgets.state.settings.dataset_changes import _method_for
 
 pytestmark = pytest.mark.slow
 CLUSTER = np.arange(40) % 2

@@ -28,8 +28,8 @@ def is_scenario(name: str) -> bool:
 
 def method_changes(e: Experiment, name: str) -> Changes:
     """Replace the method with a recipe's or the user's own. What the former recipe has set in the setting leaves."""
-    if name == e.name and is_method(name) and has_recipe(e, name):
-        return {}  # it keeps its own numbers
+    if name == e.name and is_method(name) and has_recipe(e, name) and not supplied_in(e.local):
+        return {}  # it keeps its own numbers, but not the user's training function
     setting = separate(e)[1]
     bare = replace(setting, _without_former_recipe(e, setting), Unchecked)
     changes = {slot: as_written(bare)[slot] for slot, part in bare if part != getattr(setting, slot)}
