@@ -59,7 +59,7 @@ def test_every_scenario_runs_from_its_button(lab, key, name):
         lab.button("Show me where this matters").click()
         lab.wait_for(f"b.dataset.run > {before} && b.dataset.state === 'done'", 300)
         lab.kernel("await lab.wait(300)")
-        number = lab.kernel("print(lab.board.runs()[0].number)")
+        number = lab.kernel("print(lab._state.selection.place)")
         lab.wait_for(f"b.dataset.run == {number} && b.dataset.state === 'done'", 60)
         assert lab.kernel("print(lab.run.status, bool(lab._state.selection.baseline))").split() == ["finished", "True"]
         assert lab.page.locator(".fedlab-point p").count() == 1 and not lab.broken, value

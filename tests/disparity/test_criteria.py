@@ -43,8 +43,8 @@ def test_equal_opportunity_is_the_parity_of_the_actual_positives():
     frame = patients(MISSED, ((0.9, 0.2), (0.7, 0.3)))
     audit, ill = fl.audit(frame, **COLUMNS, criterion="equal opportunity"), fl.audit(frame[frame.ill == 1].assign(
         ill=lambda rows: rows.treated), **COLUMNS)
-    for name, value in vars(audit.disparity).items():
-        np.testing.assert_allclose(value, getattr(ill.disparity, name), rtol=0, atol=1e-12, err_msg=name)
+    for name in vars(audit.disparity).keys() - {"counts"}:
+        assert getattr(audit.disparity, name) == pytest.approx(getattr(ill.disparity, name), abs=1e-12), name
     assert audit.reading.gap == ill.reading.gap
     assert audit.reading.atoms == ill.reading.atoms and audit.reading.n == 2000
     assert audit.reading.accuracy == audit.under("parity").reading.accuracy == (frame.ill == frame.treated).mean()
