@@ -28,8 +28,7 @@ def test_columns_need_the_vertical_method_and_each_method_has_its_headline(noteb
     for page in ("Clients", "Fairness"):
         lab.open_page(page)
         lab.settle()
-    choose("Method", "splitfed")
-    lab.page.locator(".fls-conflict").get_by_role("button", name="Use Dirichlet").click()
+    choose("Method", "splitfed")   # the partition leaves with the method that brought it
     lab.until_in_kernel("lab.experiment.local.name == 'splitfed' and not lab.experiment.partition.splits_columns")
     train(2, "traffic at the cut")
     choose("Method", "vertical")
