@@ -247,9 +247,10 @@ def test_releasing_a_live_slider(notebook, setting):
                              f"lab = fl.Lab(e, show=[{setting!r}], views=['stage', 'convergence'], live=True)\nlab"])
     page.wait_for("b.dataset.state === 'done'")
     page.until_in_kernel(IDLE)
-    stops = [*range(1, 11)]
+    stops, runs = [*range(1, 11)], []
     for kind in ("new", "trained"):
         took = page.page.evaluate(RELEASE, stops)
         print(f"\n{setting}, {kind} value: median {statistics.median(took):.0f} ms, at most {max(took):.0f} ms")
-    assert page.kernel("print(len(lab._state.history.runs))").strip() == "11"
+        runs.append(int(page.kernel("print(len(lab._state.history.runs))")))
+    assert runs[0] == runs[1] >= 10   # one stop may be the starting value
 
