@@ -119,7 +119,9 @@ def test_a_researcher_compares_names_opens_and_deletes_runs(lab):
     expect(names.last).to_have_text("the long one")
     ticks.first.click()
     expect(find(".flr-compared")).to_contain_text(f"the long one: {end}")
+    page.kernel("lab._state.clear(); former = lab")
     page.run_all()   # a new lab, which knows only the folder
+    page.until_in_kernel("lab is not former")
     page.wait_for("b.dataset.n == 0 && b.dataset.seq >= 0")
     page.open_page("Runs")
     page.button("the long one").click()

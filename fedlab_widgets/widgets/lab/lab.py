@@ -240,6 +240,7 @@ class Lab(w.VBox):
         """
         from .control import Control
 
+        self._check_open()
         with speaking(self._state.language):
             return self._hand_out(Control(self._state, self._initial, setting))
 
@@ -259,6 +260,7 @@ class Lab(w.VBox):
         Example:
             >>> ipywidgets.HBox([lab.view("stage"), lab.view("convergence")])  # doctest: +SKIP
         """
+        self._check_open()
         checked_views([name], "name")
         return self.table if name == "partition" else self._hand_out(self._board_view.tiles([name]))
 
@@ -445,6 +447,10 @@ class Lab(w.VBox):
             actions.run_example(self._state, example)
             if not example.baseline:  # a published setting may take long, and the settings show the expected time
                 self.settings(True)
+
+    def _check_open(self) -> None:
+        if self.comm is None:
+            raise BadInput("this lab was closed or replaced by a newer one; use that, or give each lab its own name=")
 
     def _hand_out(self, widget: w.Widget) -> w.Widget:
         self._handed_out.append(widget)

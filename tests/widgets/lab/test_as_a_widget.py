@@ -215,3 +215,11 @@ def test_a_figure_goes_into_a_box(make):
     figure = trained(make()).figure("convergence")
     (child,) = w.VBox([figure.widget()]).children
     assert "<svg" in child.value
+
+
+def test_a_lab_that_was_replaced_gives_no_parts(tmp_path):
+    old, new = (fl.Lab(out=tmp_path, name="twice") for _ in range(2))
+    for part in (lambda: old.view("stage"), lambda: old.control("local.lr")):
+        with pytest.raises(fl.BadInput, match="name="):
+            part()
+    new.retire()
