@@ -91,7 +91,8 @@ def train_live(state: LabState) -> None:
     entry, settings = state.selected_run, state.settings
     if entry and state.branching.round and not state.branching.is_edited:  # the settings have followed the slider
         return
-    if entry and entry.experiment == cut(settings.experiment):
+    is_deleted = entry and entry.run and not entry.run.path.exists()
+    if entry and entry.experiment == cut(settings.experiment) and not is_deleted:
         return
     if state.has_conflict:
         state.error = BadInput(str(settings.problem or settings.verdict.problems[0]))

@@ -215,7 +215,7 @@ def test_a_partition_that_the_rows_cannot_have_becomes_one_that_they_can(form):
     assert "these data have no client column, so the partition is now by group." in text(field.says).lower()
 
 
-@pytest.mark.parametrize("name, partition", [("adult", fl.ByGroup()), ("digits", fl.Dirichlet())])   # 2 groups, and 1
+@pytest.mark.parametrize("name, partition", [("adult", fl.ByGroup()), ("digits", fl.Dirichlet(clients=4))])
 def test_another_data_set_takes_a_partition_that_it_can_have(form, name, partition):
     field, said = form.field("task"), f"no client column, so the partition is now {partition.name.replace('_', ' ')}."
     choose(form, "Your file…")

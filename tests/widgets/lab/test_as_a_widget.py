@@ -1,6 +1,7 @@
 """The lab from Python: its traits, single controls and views, live training, and a history that outlives it."""
 
 import asyncio
+import shutil
 
 import ipywidgets as w
 import pytest
@@ -223,3 +224,12 @@ def test_a_lab_that_was_replaced_gives_no_parts(tmp_path):
         with pytest.raises(fl.BadInput, match="name="):
             part()
     new.retire()
+
+
+def test_a_live_lab_trains_again_if_the_run_that_it_takes_over_was_deleted(tmp_path):
+    e = fl.Experiment(task="digits", net="logistic", rounds=1)
+    first = asyncio.run(fl.Lab(e, tmp_path, name="deleted", live=True).wait(120))
+    shutil.rmtree(first.path)
+    lab = fl.Lab(e, tmp_path, name="deleted", live=True)
+    assert asyncio.run(lab.wait(120)).path.exists()
+    lab.retire()
