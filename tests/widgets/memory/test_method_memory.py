@@ -255,9 +255,9 @@ def test_a_run_in_the_lab_is_shown_and_the_next_one_without_views_hides_it(tmp_p
         lab.form.show(e.changed(aggregate=fl.Mean()))
         lab.start()
         assert asyncio.run(lab.wait(60)).views == {}
-        end = time.monotonic() + 20
+        deadline = time.monotonic() + 20
         while lab.inside.layout.display != "none":   # the flusher may look a moment after the run has ended
-            assert time.monotonic() < end, "the pictures of a former run stayed"
+            assert time.monotonic() < deadline, "the pictures of a former run stayed"
             time.sleep(0.02)
         assert 'class="fv"' not in still([("run", lab.run)])["text/html"]
     finally:
