@@ -140,7 +140,6 @@ class TaskField(PartField):
             if refusal := settings.make(new, self.path):
                 self._from_file = former
                 raise BadInput(refusal.reason)
-            settings.awaited_data = ""
             if partition is None:
                 self._explain_partition(before)
 

@@ -252,7 +252,7 @@ def test_a_form_given_a_missing_dataset_offers_it_and_keeps_its_fields(publish):
     publish(fl.Femnist)
     form, changes = Form(fl.Experiment(task=fl.Femnist(writers=2)), show=("task",)), []
     panel = form.field("task").download
-    form.observe(changes.append, "experiment")
+    form.settings.observe(changes.append, "revision")
     panel.button.click()
     panel.thread.join()
     assert len(changes) == 1 and form.experiment.task.writers == 2 and form.field("task").download is None

@@ -226,6 +226,7 @@ def test_a_lab_that_was_replaced_gives_no_parts(tmp_path):
     new.retire()
 
 
+@pytest.mark.slow
 def test_a_live_lab_trains_again_if_the_run_that_it_takes_over_was_deleted(tmp_path):
     e = fl.Experiment(task="digits", net="logistic", rounds=1)
     first = asyncio.run(fl.Lab(e, tmp_path, name="deleted", live=True).wait(120))

@@ -92,6 +92,8 @@ class Settings(traitlets.HasTraits):
                     self._publish(self.experiment)
                 return result
             self._forget_waiting(at, new)
+            if any(each.key == "task" for each in new):
+                self.awaited_data = ""
             self._take(self._with_waiting(replace(result, is_followed=True) if is_followed else result))
             return None
 
