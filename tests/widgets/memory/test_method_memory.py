@@ -261,4 +261,4 @@ def test_a_run_in_the_lab_is_shown_and_the_next_one_without_views_hides_it(tmp_p
             time.sleep(0.02)
         assert 'class="fv"' not in still([("run", lab.run)])["text/html"]
     finally:
-        end(lab)
+        lab.retire()
