@@ -106,7 +106,7 @@ class TaskField(PartField):
     def _explain_partition(self, before: Experiment) -> None:
         """Say why new data have another partition, unless they name their clients."""
         e, old = self.host.experiment, before.partition
-        if type(e.partition) is not type(old) and not isinstance(e.partition, Natural):
+        if type(e.partition) is not type(old) and e.stated_clients:
             named = field_texts.title(type(e.partition))
             why = f"These data do not support the partition {field_texts.title(type(old))}, so it is now {named}."
             if isinstance(old, Natural):
