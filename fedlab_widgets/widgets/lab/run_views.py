@@ -74,8 +74,10 @@ class RunViews(traitlets.HasTraits):
         return self._add("remedy_view", RemedyView(self._experiment, self._start_beside))
 
     def flush(self) -> None:
-        state, entry = self._state, self._state.selected_run
-        run = state.run if entry else None
+        state = self._state
+        with state.mutex:  # or a new selection could be read together with the run of the former one
+            entry = state.selected_run
+            run = state.run if entry else None
         is_other, fresh = self._cursor.advance(entry.events if entry else ())
         if is_other:
             self._events, self._until, self._ended = [], None, None
