@@ -309,8 +309,10 @@ class LabState(traitlets.HasTraits):
 
     def _follow_trainer(self) -> None:
         """The run in progress is always the selected one."""
+        if self.trainer.current:  # even if it has ended already, as a run that fails at once has
+            self._set_selection(self.trainer.current)
         ended = self.trainer.advance()
-        if self.trainer.current:
+        if self.trainer.current:  # the run that follows a baseline
             self._set_selection(self.trainer.current)
         elif self.selected_run and self.selected_run not in self.history.runs:  # it never began, or was discarded
             self._set_selection(self.selected_run.baseline or next(iter(self.history.recent), None))

@@ -9,6 +9,9 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.runs.privacy.privacy_report import privacy_report
+from fedlab_widgets.widgets.state.lab_state import LabState
+from fedlab_widgets.widgets.state.run_options import RunOptions
+from fedlab_widgets.widgets.state.settings.settings import Settings
 from tests.widgets.lab.driving import click, end
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
@@ -47,6 +50,31 @@ with tempfile.TemporaryDirectory() as out:
 
 def test_the_state_trains_without_importing_a_widget(python):
     assert python(WITHOUT_WIDGETS) == "0.2 1 set()\n"
+
+
+@pytest.mark.parametrize("kind", ["finished", "failed", "refused branch"])
+def test_a_run_that_ends_before_the_state_sees_it_is_reported(tmp_path, kind):
+    settings = Settings(START.changed(net=fl.MLP(hidden=(4,))))
+    state = LabState(settings, RunOptions(), tmp_path)
+    state.options.seconds = 0
+
+    def train_at_once(begin, *arguments):
+        with state.changing():
+            begin(*arguments)
+            entry = state.trainer.current
+            entry.runner.join()
+        return entry
+
+    first = train_at_once(state.trainer.start, settings.experiment, settings.choices)
+    if kind == "refused branch":
+        e = settings.experiment.changed(distribute=fl.KeepLayers(layers=("1.*",)))
+        train_at_once(state.trainer.branch, first, 1, e, settings.choices, "branch", False)
+        assert state.selection is first and isinstance(state.error, fl.BadInput) and state.rewound == 1
+        return
+    e = settings.experiment.changed(partition=fl.IID(clients=4 if kind == "finished" else 100_000))
+    second = train_at_once(state.trainer.start, e, settings.choices)
+    assert state.selection is second and state.run is second.run
+    assert bool(state.trouble.text) == (kind == "failed")
 
 
 def act(lab, draw):
