@@ -113,6 +113,8 @@ def _inputs_and_outputs(plan: Plan) -> Settings:
     description: Settings = {}
     if plan.experiment.net.cached_backbone:
         description["features"] = data.x.shape[1]
+    if loss := plan.world.task._own_loss_name:
+        description["loss"] = loss
     if data.activation:
         description["activation"] = data.activation
     if data.target_std:

@@ -5,6 +5,7 @@ import re
 
 import numpy as np
 import pytest
+import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.compat.moved_recipes import former_recipe
@@ -144,3 +145,13 @@ def test_a_part_of_ones_own_is_named_with_its_fields():
             raise NotImplementedError
 
     assert Narrow(width=5).phrase() == "the custom part Narrow (width = 5)"
+
+
+@pytest.mark.parametrize(("loss", "name"), [
+    (None, None), (torch.nn.functional.cross_entropy, "CrossEntropyLoss"),
+    (torch.nn.CrossEntropyLoss(weight=torch.tensor([1.0, 3.0])), "CrossEntropyLoss with class weights")])
+def test_a_loss_of_the_user_is_named(tmp_path, loss, name):
+    x = np.random.default_rng(0).normal(size=(60, 2))
+    task = fl.from_arrays(x, (x[:, 0] > 0).astype(int), loss=loss)
+    run = fl.run(fl.Experiment(task=task, partition=fl.IID(clients=2), rounds=1), out=tmp_path / "run", progress=False)
+    assert re.findall(r"The loss was (.*?)\.", fl.open_run(run.path).methods_text()) == ([name] if name else [])

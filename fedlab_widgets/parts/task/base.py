@@ -124,6 +124,11 @@ class Task(LegacyTask):
         return OutputSpec(logits=self.by_cross_entropy)
 
     @property
+    def _own_loss_name(self) -> str:
+        """How the methods text names a loss that the user has passed; empty for the default loss."""
+        return ""
+
+    @property
     def needs_whole_batch(self) -> bool:
         """Whether `batch_loss` may differ from the mean of `loss` on some batch, which rules out the fast paths."""
         return False

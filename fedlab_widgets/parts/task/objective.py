@@ -27,6 +27,14 @@ class Functions(NamedTuple):
     metrics: tuple[tuple[str, Callable | str], ...] = ()
     output: Any = None
 
+    @property
+    def loss_name(self) -> str:
+        """The values of class weights are left out, because they may come from private labels."""
+        if self.loss is None:
+            return ""
+        is_weighted = any(getattr(self.loss, name, None) is not None for name in ("weight", "pos_weight"))
+        return f"{_name(self.loss)} with class weights" if is_weighted else _name(self.loss)
+
 
 class Objective(UserObject):
     """Holds a task's `Functions`. It lives inside a task and appears in no menu."""

@@ -134,6 +134,10 @@ class Supervised(Classification):
         return self.kind == "segmentation" or output is not None or not (loss is None or criteria.is_sample_mean(loss))
 
     @property
+    def _own_loss_name(self) -> str:
+        return self.functions.loss_name
+
+    @property
     def lacks_targets(self) -> bool:
         return all(getattr(self, name) == value for name, value in NO_TARGETS.items())
 

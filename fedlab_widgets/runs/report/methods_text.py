@@ -123,6 +123,8 @@ def _setup(run, start):
     nets = sorted({(c["net"], c["weights"]) for c in start.clients if "net" in c})
     weights = listed(f"model {k} has {n:,}" for k, n in nets) if nets else f"it has {start.parameters:,}"
     yield f"The model was {e.net.phrase()}; {weights} {'trainable ' * e.net.needs_rows}parameters."
+    if loss := start.settings.get("loss"):
+        yield f"The loss was {loss}."
     if e.per_architecture:
         yield "Each architecture had its own global model, and updates were aggregated within each architecture."
     if clients == 1 and not _sent(run):
