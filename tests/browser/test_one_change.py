@@ -21,10 +21,22 @@ expect.set_options(timeout=120_000)
 pytestmark = [pytest.mark.browser, pytest.mark.slow]
 # The choices before each run, its name, and its reference.
 SIX = [({}, "FedAvg", None), ({"Partition": "Dirichlet"}, "Dirichlet", "FedAvg"),
-       ({"Fairness": "Reweighing"}, "Reweighing", "Dirichlet"),
-       ({"Fairness": "None", "Privacy": "DP-SGD"}, "DP-SGD", "Dirichlet"),
-       ({"Privacy": "None", "Attack": "Sign flipping"}, "Sign flipping", "Dirichlet"),
-       ({"Aggregator": "Median"}, "Median", "Sign flipping")]
+       ({"Fairness": "Reweighing"}, "Reweighing, Dirichlet", "Dirichlet"),
+       ({"Fairness": "None", "Privacy": "DP-SGD"}, "DP-SGD, Dirichlet", "Dirichlet"),
+       ({"Privacy": "None", "Attack": "Sign flipping"}, "Sign flipping, Dirichlet", "Dirichlet"),
+       ({"Aggregator": "Median"}, "Median, Sign flipping, Dirichlet", "Sign flipping, Dirichlet")]
+# The numbers of visible controls, and of words outside the sentence beneath the stage.
+FULLNESS = """lab => {
+  const isVisible = (node) => node.checkVisibility({ visibilityProperty: true })
+    && node.getBoundingClientRect().width > 1;
+  const walker = document.createTreeWalker(lab, NodeFilter.SHOW_TEXT), words = [];
+  while (walker.nextNode()) {
+    const { parentElement: parent, data } = walker.currentNode;
+    if (!isVisible(parent) || parent.closest("option, style, .flb-sr, .flb-sentence")) continue;
+    words.push(...data.match(/[A-Za-z]{2,}/g) ?? []);
+  }
+  return [[...lab.querySelectorAll("button, select, input, a, summary")].filter(isVisible).length, words.length];
+}"""
 STROKE = "path => getComputedStyle(path).stroke"
 
 
@@ -129,12 +141,25 @@ def test_six_runs_in_a_row(lab):
 
 
 @pytest.mark.release
+def test_the_tenth_run_has_the_controls_of_the_first_and_the_words_of_the_second(lab):
+    page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=2), out='runs-ten')\nlab")
+    counts = []
+    for seed in range(1, 11):
+        page.kernel(f"lab.experiment = lab.experiment.changed(seed={seed})")
+        train(page)
+        page.settle()
+        counts.append(page.page.locator(".fedlab-lab").evaluate(FULLNESS))
+    (first_controls, _), (_, second_words), *_, (controls, words) = counts
+    assert controls == first_controls and words <= second_words, counts
+
+
+@pytest.mark.release
 def test_a_choice_without_effect_is_repeated_and_leads_to_its_standard_setting(lab):
     page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=5), out='runs-idle')\nlab")
     train(page)
     page.set("Aggregator", "Median")
     train(page)
-    page.button("more seeds").press("Enter")
+    page.page.locator(".flb-earlier").select_option(label="Repeat with more seeds")
     page.curves(10)
     expect(page.page.locator(".flb-vary-text")).to_contain_text("over 5 seeds")
     page.button("Back to rounds").press("Enter")

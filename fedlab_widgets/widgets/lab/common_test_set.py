@@ -22,13 +22,11 @@ from ...runs.store.trained_model import restored
 
 
 def reported_state(run: Run) -> tuple[Plan, State]:
-    """A run's plan, and the state of its reported round. Raises BadInput if the model's code has been edited."""
+    """A run's plan, and the state of its reported round. Raises BadInput if the model has been edited since."""
     try:
         run._supply({})
     except BadInput:
-        raise BadInput(
-            translate("Your code has changed since “{name}” was trained.", name=run.experiment.name)
-        ) from None
+        raise BadInput(translate("The model's code or files have changed since this run was trained.")) from None
     return restored(RunFolder(run.path), run.experiment, BEST if run.selected_round else SNAPSHOT)
 
 

@@ -273,7 +273,7 @@ class Lab(w.VBox):
 
     @property
     def repeats(self) -> SimpleNamespace:
-        """The button *Repeat with more seeds*: `toggle()` presses it or stops its training, and `busy` tells which."""
+        """*Repeat with more seeds*: `toggle()` chooses it or stops its training, and `busy` tells which."""
         from ..state.curves import actions as curves
 
         state = self._state

@@ -48,7 +48,7 @@ class History:
     def add(
         self, runner: Runner, choices: Choices | None = None, label: str = "", baseline: RunEntry | None = None
     ) -> RunEntry:
-        """Add a run. Without a `label`, it is named after what differs from its reference."""
+        """Add a run. Without a `label`, it is named after what differs from the first run on its data."""
         for empty in [each for each in self.runs if not each.last_round and each.runner.phase not in AT_WORK]:
             self.remove(empty)
         about = _about(runner.path) if runner.phase not in AT_WORK else About()
@@ -141,9 +141,8 @@ class History:
     def name_first_run(self) -> None:
         """Once there are two runs, name the first after what differs too, such as "α 0.5" beside "α 0.1"."""
         if len(self.runs) == 2 and (first := self.runs[0]) in self.comparable(self.runs[1]):
-            first.label = next(
-                (name for name in names_for(first, self.runs[1:]) if name != self.runs[1].name), first.label
-            )
+            second = self.runs[1]
+            first.label = next((name for name in names_for(first, second, second) if name != second.name), first.label)
             self.store_label(first)
 
     def read_titles(self) -> None:
@@ -158,8 +157,8 @@ class History:
                 StoredRun(entry.path).tell(label=entry.label, colour=entry.style + 1)
 
     def _free_name(self, entry: RunEntry, label: str) -> str:
-        reference = self.reference(entry)
-        names = [label] if label else names_for(entry, [reference, self.comparable(entry)[0]] if reference else [])
+        origin = next(iter(self.comparable(entry)), None)
+        names = [label] if label else names_for(entry, origin, self.reference(entry))
         taken = {each.name for each in self.runs}
         numbered = (with_number(names[0], n) for n in count(2))
         return next(name for some in (names, numbered) for name in some if name not in taken)

@@ -18,22 +18,24 @@ from .run_entry import RunEntry
 LONGEST = 32  # characters of a name that lists changes
 
 
-def names_for(run: RunEntry, others: Sequence[RunEntry]) -> list[str]:
-    """Names for a run, the best first: what differs from each of the others in turn."""
+def names_for(run: RunEntry, origin: RunEntry | None, reference: RunEntry | None) -> list[str]:
+    """Names for a run, the best first. All runs are named against one origin, so that any two names can be compared.
+
+    Args:
+        run: The run to name.
+        origin: The first run on the same data, if there is one.
+        reference: What the run is compared with. The changes from there come first in the name.
+    """
     e = run.experiment
     if name := _branch_name(e, run.events):
         return [name]
-    if not others:
+    if origin is None or reference is None:
         return [*run_names([e]), elided(without_folders(field_texts.title(e.task)), LONGEST)]
-    names: list[str] = []
-    for other in others:
-        words = [without_folders(change.name) for change in changes(other.experiment, e)]
-        while len(words) > 1 and len(", ".join(words)) > LONGEST:
-            words.pop()
-        if not words and not names:  # a repetition, which is numbered
-            return [other.label] if other.experiment.name == e.name else [*run_names([e]), other.label]
-        names.append(elided(", ".join(words), LONGEST))
-    return [*filter(None, names)]
+    latest, every = _change_names(reference, e), _change_names(origin, e)
+    if not (latest and every):  # a repetition, which is numbered
+        twin = origin if latest else reference
+        return [twin.label] if twin.experiment.name == e.name else [*run_names([e]), twin.label]
+    return [_listed(sorted(every, key=lambda name: name not in latest))]
 
 
 def branch_name(before: Experiment, after: Experiment, round: int) -> str:
@@ -60,3 +62,13 @@ def _branch_name(e: Experiment, events: Sequence[Event]) -> str:
     if not (points := branchings(events)):
         return ""
     return branch_name(experiment_in(points[-1].round, e, events), e, points[-1].round)
+
+
+def _change_names(other: RunEntry, e: Experiment) -> list[str]:
+    return [without_folders(change.name) for change in changes(other.experiment, e)]
+
+
+def _listed(names: Sequence[str]) -> str:
+    """As many of the names as fit, with an ellipsis for the others."""
+    texts = [", ".join(names), *(", ".join([*names[:count], "…"]) for count in range(len(names) - 1, 0, -1))]
+    return next((text for text in texts if len(text) <= LONGEST), elided(texts[-1], LONGEST))

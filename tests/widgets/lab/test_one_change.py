@@ -85,13 +85,13 @@ def test_a_run_keeps_its_name_and_colour_everywhere(screen, tmp_path):
         s.set(**choices), s.start()
         for run in s.lab.board.runs():
             assert seen.setdefault(run.path, (run.name, run.style)) == (run.name, run.style)
-    assert chips(s.lab) == ["FedAvg", "Dirichlet", "Median", "IID", "IID (2)"]
-    ask(s.lab, "remove", "FedAvg"), ask(s.lab, "select", "Median")
+    assert chips(s.lab) == ["FedAvg", "Dirichlet", "Median, Dirichlet", "Median", "Median (2)"]
+    ask(s.lab, "remove", "FedAvg"), ask(s.lab, "select", "Median, Dirichlet")
     page = page_of(s.lab)
     assert [*zip(page["names"], page["styles"], strict=True)] == [*seen.values()][1:]
-    listed = [run for run in find(tmp_path) if seen[run.path.resolve()][0] in ("Dirichlet", "IID")]
+    listed = [run for run in find(tmp_path) if seen[run.path.resolve()][0] in ("Dirichlet", "Median")]
     lines = {mark.name: mark.colour for mark in Ticked(listed).results.overlay("accuracy")[0].marks}
-    assert lines == {"Dirichlet": COLOURS[1], "IID": COLOURS[3]}
+    assert lines == {"Dirichlet": COLOURS[1], "Median": COLOURS[3]}
     assert sorted(row["name"] for row in s.lab.recorded.table["rows"]) == sorted(name for name, _ in seen.values())
     other = screen(DIGITS).lab
     other.open_run(fl.open_run(listed[0].path))
@@ -109,7 +109,7 @@ def test_a_pin_outlasts_runs_and_opening_a_run_writes_nothing(screen, tmp_path):
     s.set(rounds=2), s.start()
     assert board.reference().name == "FedAvg" and board.reference().relation.distance == 3
     ask(s.lab, "pin", "FedAvg", False)
-    assert board.reference().name == "Dirichlet"
+    assert board.reference().name == "Dirichlet, Median"
     stored = fl.run(DIGITS.changed(seed=4), tmp_path / "stored", progress=False)
     before = {path: path.read_bytes() for path in stored.path.iterdir()}
     s.lab.open_run(stored)
@@ -131,6 +131,12 @@ def test_a_clients_result_and_its_margin():
     for result in (large, small):
         low, _ = stats.binomtest(round(result.value * result.samples), result.samples).proportion_ci(method="wilson")
         assert result.margin == pytest.approx(result.value - low, abs=1e-3)
+
+
+def test_a_metric_without_a_margin_is_marked_below_400_samples():
+    clients = [{"client": i, "held_out": count} for i, count in enumerate((399, 400))]
+    results = ClientResults(USUAL, Started(0, 1, 0.5, 1, 1, [], ["all"], clients, kind="regression", metric="rmse"))
+    assert [result.few for result in results.of_event(Evaluated(1, {}, by_client=[0.5, 0.5]))] == [True, False]
 
 
 def test_a_long_run_keeps_few_results_and_always_the_latest():

@@ -114,6 +114,11 @@ def privacy_part(e: Experiment) -> tuple[str, Part | None]:
     return "privatise", e.privatise
 
 
+def target_epsilon(e: Experiment) -> float | None:
+    """The ε of that mechanism, if it has one."""
+    return getattr(privacy_part(e)[1], "epsilon", None)
+
+
 def _optimiser(e: Experiment) -> Part:
     return e.local.optimiser_in_force if e.local.holds_setting else e.local
 

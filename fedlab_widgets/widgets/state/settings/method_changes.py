@@ -15,7 +15,7 @@ from ....experiments.recipes import BOOK
 from ....experiments.remedies import remedies
 from ....experiments.supplied import supplied_in
 from ...kit.field_types import begun
-from .main_controls import privacy_part
+from .main_controls import privacy_part, target_epsilon
 from .trial import Changes, slot_of
 from .user_code import OWN
 from .ways_out import unchecked
@@ -48,17 +48,13 @@ def method_changes(e: Experiment, name: str) -> Changes:
 
 def _kept_budget(e: Experiment, changes: Changes) -> Changes:
     """A private method takes over the user's ε, as an entry of the Privacy menu does."""
-    budget = _epsilon(e)
-    if budget is None or is_method(e.name) and budget == _epsilon(BOOK[e.name].experiment):
+    budget = target_epsilon(e)
+    if budget is None or is_method(e.name) and budget == target_epsilon(BOOK[e.name].experiment):
         return {}
     new = unchecked(e, changes)
-    if new is None or _epsilon(new) in (None, budget):
+    if new is None or target_epsilon(new) in (None, budget):
         return {}
     return {f"{privacy_part(new)[0]}.epsilon": budget}
-
-
-def _epsilon(e: Experiment) -> float | None:
-    return getattr(privacy_part(e)[1], "epsilon", None)
 
 
 def _without_former_recipe(e: Experiment, setting: Experiment) -> Changes:

@@ -14,7 +14,7 @@ from ....experiments.privacy_choice import are_few
 from .choices import Choice
 from .client_roles import client_count
 from .lesson_controls import value_of
-from .main_controls import CONTROLS, controls, privacy_part
+from .main_controls import CONTROLS, controls, target_epsilon
 from .menu_entries import entry_of
 
 Privacy = tuple[str, float | None]  # the Privacy menu's entry, and epsilon
@@ -49,7 +49,7 @@ def privacy_choice(
         waiting: The earlier choice, if it conflicts with another.
         runs: Whether the experiment can run with a choice.
     """
-    entry, epsilon = waiting or (controls(e, None)["privatise"].value, getattr(privacy_part(e)[1], "epsilon", None))
+    entry, epsilon = waiting or (controls(e, None)["privatise"].value, target_epsilon(e))
     if key == "privatise":
         return Choice(key, (value, epsilon))
     epsilon = _parsed(key, value)

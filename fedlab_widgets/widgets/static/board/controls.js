@@ -68,13 +68,14 @@ function makeChips(model, st, env) {
     return action(translate("Show all"), toggle, { class: "flb-all", "aria-pressed": String(everyRun), "data-key": "all" });
   }
   // In a lab, one menu holds everything but the selected run, so the row stays the same however many there are.
-  function historyMenu({ runs, earlier, figures, baselines, baseline, busy, pinned, everyRun }) {
+  function historyMenu({ runs, earlier, figures, baselines, baseline, busy, pinned, everyRun, canRepeat }) {
     const reference = runs.find(({ isReference }) => isReference), planned = baselines.find(([, key]) => key === baseline);
     const comparable = earlier.filter(([, , otherData]) => !otherData), entry = (label, ...message) => new Option(label, JSON.stringify(message));
     const group = (label, entries) => (entries.length ? tag("optgroup", { label }, ...entries) : "");
     const title = [reference && `${translate("vs")} ${everyRun ? translate("all recent runs") : reference.name}`, planned && `+ ${planned[0]}`];
     const menu = tag("select", { class: "flb-earlier", "aria-label": translate("Other runs"), "data-key": "earlier" },
       new Option(title.filter(Boolean).join(" ") || (earlier.length + figures.length ? translate("Other runs") : `+ ${translate("Baseline")}`), ""),
+      canRepeat ? entry(translate("Repeat with more seeds"), "repeat") : "",
       group(translate("Compare with"), [...comparable.map(([place, name]) => entry(name, "pin", place, true)),
         ...(pinned ? [entry(translate("the most similar run"), "pin", pinned, false)] : []),
         ...(comparable.length > 1 ? [entry(everyRun ? translate("one run only") : translate("all recent runs"), "all")] : [])]),
@@ -94,11 +95,12 @@ function makeChips(model, st, env) {
   const fill = redrawn(node, (state) => (state.inLab ? [...state.runs.filter(({ selected }) => selected).map((run) => chip(run, state)), historyMenu(state)]
     : [...state.runs.map((run) => chip(run, state)), ...(state.runs.filter((run) => !run.otherData).length > 2 ? [allButton(state)] : [])]));
   function draw() {
-    const { baselines = [], baseline, busy, buttons, pinned, earlier = [], figures = [] } = env.controls(), everyRun = Boolean(model.get("all_runs"));
+    const { baselines = [], baseline, busy, buttons, pinned, earlier = [], figures = [], can_repeat: canRepeat } = env.controls();
+    const everyRun = Boolean(model.get("all_runs"));
     const runs = [st.run, ...st.others].filter((run) => run.title).sort((a, b) => a.place - b.place).map((run) => (
       { name: run.name, place: run.place, style: run.style, selected: run === st.run, isReference: run === env.view.rival?.run,
         otherData: run.about !== st.run.about }));
-    if (!node.querySelector("input:focus")) fill({ runs, earlier, figures, baselines, baseline, busy, pinned, everyRun, inLab: Boolean(buttons) });
+    if (!node.querySelector("input:focus")) fill({ runs, earlier, figures, baselines, baseline, busy, pinned, everyRun, canRepeat, inLab: Boolean(buttons) });
   }
   return { node, draw };
 }

@@ -14,9 +14,8 @@ const atEnds = (st, env) => env.cut === null && new Set(findingsOf(st, env)?.rou
 
 function makeSentence(model, st, env) {
   const text = tag("p", { class: "flb-against" }), verdict = tag("span", { role: "status" });
-  const repeat = action(translate("Repeat with more seeds"), () => model.send({ op: "repeat" }));
   const restore = action("", () => model.send({ op: "restore" })), offer = action("", () => model.send({ op: "offer" }), { class: "flb-offer" });
-  const node = tag("div", { class: "flb-sentence" }, text, " ", tag("p", { class: "flb-follow" }, verdict, " ", repeat, " ", offer, restore));
+  const node = tag("div", { class: "flb-sentence" }, text, " ", tag("p", { class: "flb-follow" }, verdict, " ", offer, restore));
   const fill = redrawn(text, (parts) => parts.map((part) => (typeof part === "string" ? part : tag("b", { "data-good": part.good ?? null }, part.text))));
   text.removeAttribute("tabindex");   // the browser gives it the focus only if it scrolls
 
@@ -34,14 +33,13 @@ function makeSentence(model, st, env) {
     return [[...heading, ...parts.flatMap((part, n) => (n ? ["; ", part] : [part])), ending], parts.some((part) => part.text)];
   }
   function draw() {
-    const { can_repeat: canRepeat, restore: earlier = "", offer: offered = "", idle = "", buttons } = env.controls(), [parts, matters] = sentence();
+    const { restore: earlier = "", offer: offered = "", idle = "", buttons } = env.controls(), [parts, matters] = sentence();
     const isFirst = buttons && st.say.state === "done" && !st.others.length && !env.controls().earlier?.length, atEnd = parts.length > 0 && env.cut === null && !st.say.old;
     fill(parts);
     put(verdict, isFirst ? translate("Change one setting and press Start again, or click its ↔ to vary it.") : (atEnd && idle) || st.say.waiting || "");
     put(restore, earlier);
     restore.hidden = !earlier;
     put(offer, offered);
-    repeat.hidden = !(canRepeat && atEnd);
     offer.hidden = !(offered && atEnd && (idle || !matters));
   }
   return { node, draw };
