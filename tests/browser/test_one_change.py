@@ -109,7 +109,8 @@ def test_six_runs_in_a_row(lab):
         if reference is None:
             continue
         expect(find("[data-card=convergence] [data-run]")).to_have_text([re.compile(f"{reference}$")])
-        expect(find(".flb-against")).to_contain_text(re.compile(f"^{[*choices][-1]}: .* → {name}.*“{reference}”"))
+        menu, entry = [*choices.items()][-1]
+        expect(find(".flb-against")).to_contain_text(re.compile(f"^{menu}: .* → {entry}.*“{reference}”"))
         if name == "Reweighing":
             expect(find(".flb-results select")).to_have_value("gap")
             expect(find(".flb-against [data-good=true]")).to_contain_text("gap")
