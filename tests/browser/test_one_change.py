@@ -111,12 +111,12 @@ def test_six_runs_in_a_row(lab):
         expect(find("[data-card=convergence] [data-run]")).to_have_text([re.compile(f"{reference}$")])
         menu, entry = [*choices.items()][-1]
         expect(find(".flb-against")).to_contain_text(re.compile(f"^{menu}: .* → {entry}.*“{reference}”"))
-        if name == "Reweighing":
+        if entry == "Reweighing":
             expect(find(".flb-results select")).to_have_value("gap")
             expect(find(".flb-against [data-good=true]")).to_contain_text("gap")
             continue
-        check_stage(page, 6, same_clients=name != "Dirichlet", is_constant=name == "Sign flipping")
-        if name == "Dirichlet":
+        check_stage(page, 6, same_clients=entry != "Dirichlet", is_constant=entry == "Sign flipping")
+        if entry == "Dirichlet":
             expect(find(".flb-against")).to_contain_text("Clients are not compared")
             few = json.loads(page.kernel("print([c['held_out'] for c in lab.board.runs()[0].clients])"))
             smallest = find("[data-result]").all_text_contents()[few.index(min(few))]
@@ -142,7 +142,7 @@ def test_six_runs_in_a_row(lab):
 
 
 @pytest.mark.release
-def test_the_tenth_run_has_the_controls_of_the_first_and_the_words_of_the_second(lab):
+def test_the_tenth_run_has_the_controls_of_the_first_and_the_words_of_the_third(lab):
     page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=2), out='runs-ten')\nlab")
     counts = []
     for seed in range(1, 11):
@@ -150,8 +150,9 @@ def test_the_tenth_run_has_the_controls_of_the_first_and_the_words_of_the_second
         train(page)
         page.settle()
         counts.append(page.page.locator(".fedlab-lab").evaluate(FULLNESS))
-    (first_controls, _), (_, second_words), *_, (controls, words) = counts
-    assert controls == first_controls and words <= second_words, counts
+    # The reference adds its name to each plot. From the third run on, that name has the same number of words.
+    (first_controls, _), _, (_, third_words), *_, (controls, words) = counts
+    assert controls == first_controls and words <= third_words, counts
 
 
 @pytest.mark.release
