@@ -31,7 +31,7 @@ from ..readers.text.text_formats import (
     one_column,
     text_files,
 )
-from ..readers.text.text_input import columns_of_test, is_mask
+from ..readers.text.text_input import columns_of_test
 from ..readers.text.text_records import Records, rows_in, transposed
 from ..readers.text.tokenizer import token_ids
 
@@ -40,7 +40,7 @@ def read_corpus(texts: Any, columns: Columns, test: Any = None, encoding: str | 
     if type(texts).__name__.endswith("DatasetDict"):
         texts, test = texts.get("train"), texts.get("validation", texts.get("test")) if test is None else test
     corpus = _corpus(_records(texts, encoding), columns)
-    if is_mask(test):
+    if splits.is_mask(test):
         corpus.test = splits.mask_of(test, len(corpus.texts), "texts, ").tolist()
     elif not splits.is_share(test):
         test, columns = columns_of_test(test, columns)

@@ -47,7 +47,7 @@ def _same_input(task: Any, stored: dict[str, Any], run: Path) -> bool:
 
 def _as_stored(task: Any, stored: dict[str, Any]) -> Any:
     fields = dict(task)
-    for name, default in {"ids_of_copies": False, "image_bits": 0, "byte_texts": False}.items():
+    for name, default in {"ids_of_copies": False, "image_bits": 0, "byte_texts": False, "whole_persons": False}.items():
         if fields.get(name) and name not in stored:
             task = task.model_copy(update={name: default})
     if stored.get("stratified"):   # only the scale of long-tailed features may have changed since

@@ -18,7 +18,7 @@ from ..engine.plan import begin
 from ..engine.server_side import combine
 from ..experiments.experiment import Experiment
 from ..parts.aggregate.base import Aggregate
-from ..parts.task.arrays import from_arrays
+from ..parts.task.array_reader import from_arrays
 from ..runs.preparation import ready
 from ..runs.round_result import RoundResult
 from ..runs.run_settings import settings

@@ -47,7 +47,7 @@ from .model.fast_path_checks import checked, for_class_weights, for_gpu, for_own
 from .model.model_outputs import with_activation, with_head
 from .model.model_probe import explained, probed
 from .samples.kept_rows import KeptRows
-from .samples.sample_owners import owners_of, owners_of_test_set
+from .samples.sample_owners import assigns_persons, owners_of, owners_of_test_set
 
 if TYPE_CHECKING:
     from ..experiments.experiment import Experiment
@@ -142,11 +142,14 @@ def counted(partition: Partition, data: Data) -> tuple[int, int]:
         raise BadInput(Problem(f"partition = {partition.name} needs clients with samples of their own, but its inner "
                                "partition splits the columns", "choose another for partition.of", "partition"))
     clients, holdings = partition.count(data), partition.holdings(data)
-    if holdings > (samples := len(data.training_rows)):
+    most, unit = len(data.training_rows), "training samples"
+    if assigns_persons(partition, data):
+        most, unit = len(data.ids[data.training_rows].unique()), "persons outside the test set"
+    if holdings > most:
         field = "partition.of.clients" if holdings < clients else "partition.clients"
-        raise BadInput(Problem(f"{field} = {holdings} exceeds the {samples} training samples",
-                               f"use at most {samples}, or let clients share samples with partition=reuse",
-                               (field, "task"), [{field: samples}]))
+        raise BadInput(Problem(f"{field} = {holdings} exceeds the {most} {unit}",
+                               f"use at most {most}, or let clients share samples with partition=reuse",
+                               (field, "task"), [{field: most}]))
     return clients, holdings
 
 

@@ -62,6 +62,11 @@ def share_of(test: Any) -> float:
     return float(test)
 
 
+def is_mask(test: Any) -> bool:
+    kind = str(getattr(test, "dtype", ""))
+    return "bool" in kind or isinstance(test, list) and bool(test) and all(isinstance(flag, bool) for flag in test)
+
+
 def is_pair(test: Any) -> bool:
     """Whether `test` is (inputs, targets), perhaps followed by groups and clients."""
     return isinstance(test, (tuple, list)) and len(test) in (2, 3, 4) and all(hasattr(v, "__len__") for v in test)

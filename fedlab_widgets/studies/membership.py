@@ -15,6 +15,7 @@ from ..core.threads import one_thread
 from ..engine.build_world import rows_of
 from ..engine.loop import rounds
 from ..engine.plan import Plan, begin
+from ..engine.samples.sample_owners import owners_of
 from ..experiments.experiment import Evaluation, Experiment
 from ..parts.evaluate.accuracy import Accuracy
 from ..parts.probe.truth import auc, caught
@@ -144,7 +145,7 @@ def _numbers(plan: Plan) -> Tensor:
     if e.net.public_rows:
         raise BadInput(f"net = {e.net.name} is pretrained on public samples that differ between runs; choose net=mlp")
     data = rows_of(e.task)
-    owner = e.partition.assign(data, world.keys("partition", 0, 0))
+    owner = owners_of(e.partition, data, world.keys("partition", 0, 0))
     numbers = Shards.of(replace(data, x=torch.arange(len(data.y))), owner, world.clients, world.seed,
                         e.partition.holdings(data)).x
     if not all(torch.equal(known[numbers].to(held), held) for known, held in (

@@ -285,7 +285,7 @@ def test_large_rows_are_asked_for(stopped, warm_python, own, tmp_path, monkeypat
 def test_other_rows_have_another_fingerprint(own):
     scope = {}
     exec(ROWS.replace("default_rng(0)", "default_rng(1)"), scope)
-    assert scope["task"].sha256 != own[1].task.sha256 and scope["task"].sha256 in arrays._ROWS
+    assert scope["task"].sha256 != own[1].task.sha256 and scope["task"].sha256 in arrays.ROWS
 
 
 PART = """

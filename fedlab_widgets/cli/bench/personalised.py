@@ -17,7 +17,7 @@ from ...parts.net.mlp import MLP
 from ...parts.partition.iid import IID
 from ...parts.schedule.lockstep import Lockstep
 from ...parts.schedule.samplers import Fixed
-from ...parts.task.arrays import from_arrays
+from ...parts.task.array_reader import from_arrays
 from ...runs.preparation import ready
 
 METHODS = ("ditto", "apfl", "fedrod", "fine-tuning", "per-fedavg")

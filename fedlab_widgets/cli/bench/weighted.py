@@ -13,7 +13,7 @@ from ...experiments.experiment import Experiment
 from ...parts.local.adam import Adam
 from ...parts.local.sgd import SGD
 from ...parts.partition import IID
-from ...parts.task.arrays import from_arrays
+from ...parts.task.array_reader import from_arrays
 from ...runs.session import stream
 
 SAMPLES, FEATURES, ROUNDS = 20_000, 30, 10

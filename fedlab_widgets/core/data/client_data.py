@@ -79,6 +79,7 @@ class Data:
     client_columns: tuple[tuple[int, ...], ...] = ()   # in vertical FL: each client's positions on the last axis of x
     times: Tensor | None = None    # int64 [N], from 0: each client's latest samples are its validation samples
     ids: Tensor | None = None      # int64 [N], from 0: samples with the same ID are held out together
+    whole_persons: bool = False    # whether simulated partitions give all samples of an ID to one client
     positive: int | None = None    # the class that precision, recall and F1 score, if the user named one
     stratified: bool = False       # whether each client's validation samples keep the proportions of its classes
     unlabelled: Unlabelled | None = None

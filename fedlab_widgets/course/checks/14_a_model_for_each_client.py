@@ -17,7 +17,7 @@ from ...engine.plan import begin
 from ...experiments.experiment import Experiment
 from ...parts.local.sgd import SGD
 from ...parts.personalise.own_model import OwnModel
-from ...parts.task.arrays import from_arrays
+from ...parts.task.array_reader import from_arrays
 from ...runs.preparation import ready
 from ...runs.run_settings import settings
 from ..built_in import built_in, compare, hospitals

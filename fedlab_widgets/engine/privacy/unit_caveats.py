@@ -45,5 +45,5 @@ def unit_caveats(e: Experiment) -> Iterator[Caveat]:
                 yield SAMPLES_ONLY
         elif (most := cpu_world(e, warm=e.net.cached_backbone is None).shards.persons.most_clients) > 1:
             finding = f"a person has samples at up to {most} clients, and so up to {most} times this ε and δ"
-            fix = "to avoid this, give each person one client, with the client= of your data"
+            fix = "to avoid this, give each person one client in your data, or use a partition such as fl.IID"
             yield Caveat(SEVERAL_CLIENTS, Problem(finding, fix))

@@ -5,24 +5,25 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+import numpy as np
 import torch
 from torch import Tensor
 
 from ...core.data.client_data import Data
 from ...core.random import seeds
-from ...parts.partition.base import Partition
+from ...parts.partition.base import Partition, nested
 
 PER_SAMPLE = ("x", "y", "group", "client", "index", "origin", "ids")
 
 
 def owners_of(partition: Partition, data: Data, key: Tensor) -> Tensor:
-    """Like `partition.assign`, but it also places a validation set that the partition gives to nobody."""
-    owner = partition.assign(data, key)
+    """Like `partition.assign`, but it keeps persons whole, and places a validation set that is given to nobody."""
+    owner = _person_by_person(partition, data, key) if assigns_persons(partition, data) else partition.assign(data, key)
     if (held := data.is_validation) is None:
         return owner
     owner = owner.clone()
     if not torch.isin(owner[owner >= 0], owner[~held]).all():  # a small client has drawn nothing to train on
-        owner[~held] = partition.assign(_training_only(data), key)
+        owner[~held] = partition.assign(_selected(data, data.training_rows), key)
         owner[held] = -1
     if (owner[held] < 0).all():
         classes = data.y.long() if data.kind == "classification" else 0
@@ -32,8 +33,23 @@ def owners_of(partition: Partition, data: Data, key: Tensor) -> Tensor:
     return owner
 
 
-def _training_only(data: Data) -> Data:
+def assigns_persons(partition: Partition, data: Data) -> bool:
+    """Whether the partition divides the persons of these data, and not their samples."""
+    return data.whole_persons and nested(partition)[0]._assigns_persons
+
+
+def _person_by_person(partition: Partition, data: Data, key: Tensor) -> Tensor:
+    """The partition sees one random sample of each person, and the others follow it."""
+    assert data.ids is not None
     rows = data.training_rows
+    rows = rows[seeds.permutations(seeds.fold(key, -4), len(rows))]
+    _, first, person = np.unique(data.ids[rows].numpy(), return_index=True, return_inverse=True)
+    owner = torch.full((len(data.y),), -1)
+    owner[rows] = partition.assign(_selected(data, rows[first]), key)[person]
+    return owner
+
+
+def _selected(data: Data, rows: Tensor) -> Data:
     fields: dict[str, Any] = {name: values[rows] for name in PER_SAMPLE if (values := vars(data)[name]) is not None}
     return replace(data, **fields, is_validation=None)
 

@@ -25,6 +25,7 @@ class Partition(Part):
     splits_columns: ClassVar[bool] = False   # whether clients hold the same samples; see `ByColumns`
     relabels: ClassVar[bool] = False         # whether `seen` may change labels or groups, which a preview must show
     pools: ClassVar[bool] = False            # whether it merges the clients of `of` once their samples are split
+    _assigns_persons: ClassVar[bool] = False   # whether `assign` may be given one sample of each person instead
     menu_groups: ClassVar[dict[str, str]] = {   # of the menu, in its order, and when to use each
         "alike": "as a baseline: IID data are the easiest case for federated learning",
         "other labels": "to test a method under label skew, the most common non-IID benchmark",

@@ -25,6 +25,7 @@ class ByFeature(Partition):
     in_menu = "first"
     label = "By feature range"
     tag = "other features"
+    _assigns_persons = True
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")
     feature: str | None = Field(None, description="the feature that is split into ranges; empty means the first")

@@ -29,6 +29,7 @@ class Clustered(Partition):
 
     label = "Feature clusters"
     tag = "other features"
+    _assigns_persons = True
 
     clients: int = Field(10, ge=1, le=1000, description="number of clients")
 

@@ -19,6 +19,7 @@ class IID(Partition):
     in_menu = "first"
     label = "IID"
     tag = "alike"
+    _assigns_persons = True
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")
 

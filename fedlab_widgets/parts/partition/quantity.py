@@ -21,6 +21,7 @@ class Quantity(Partition):
     in_menu = "first"
     label = "Quantity skew"
     tag = "other sizes"
+    _assigns_persons = True
     alternatives = (("power", "beta"),)
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import warnings
+from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
@@ -78,16 +79,17 @@ def encoded(values: np.ndarray) -> tuple[np.ndarray, tuple[str, ...]]:
     return codes.astype(np.int64).reshape(-1), tuple(map(str, found))
 
 
-def tidied(codes: np.ndarray, names: tuple[str, ...], given: Any) -> tuple[np.ndarray, tuple[str, ...]]:
-    """Codes and names after merging names that look identical, in the order of `given` if it is an ordered categorical.
+def tidied(codes: np.ndarray, names: tuple[str, ...],
+           declared: Sequence[Any] | None) -> tuple[np.ndarray, tuple[str, ...]]:
+    """Codes and names after merging names that look identical, in the `declared` order if there is one.
 
     The code -1 stays as it is.
     """
     cleaned = [clean(name) for name in names]
     order = sorted(set(cleaned)) if cleaned != list(names) else cleaned
-    if getattr(getattr(given, "dtype", None), "ordered", False):
-        declared = (clean(str(category)) for category in given.dtype.categories)
-        order = list(dict.fromkeys([*filter(set(cleaned).__contains__, declared), *order]))
+    if declared is not None:
+        spelled = (clean(str(name)) for name in declared)
+        order = list(dict.fromkeys([*filter(set(cleaned).__contains__, spelled), *order]))
     if order == list(names):
         return codes, names
     place = {name: i for i, name in enumerate(order)}
@@ -184,11 +186,10 @@ def outputs_for(kind: str, shape: tuple[int, ...], floating: bool, highest: floa
     return {"width": max(round(highest) + 1, 2) if classes else max(math.prod(shape[:1]), 1), "channel_masks": channels}
 
 
-def check_test_classes(y: np.ndarray, test: np.ndarray, names: tuple[str, ...], argument: str = "test") -> None:
-    """Report classes that only the given test set has: usually they are spelled differently."""
+def unseen_classes(y: np.ndarray, test: np.ndarray, names: tuple[str, ...], argument: str = "test") -> list[str]:
+    """A note on classes that only the given test set has. Raises BadInput if it has no other: they are misspelt."""
     unseen = np.setdiff1d(y[test], y[~test])
     problem = f"{argument} has labels that the training data lack: {', '.join(repr(names[i]) for i in unseen[:5])}."
     if len(unseen) and np.isin(y[test], unseen).all():
         raise BadInput(f"{problem} Spell them as in training, for example {names[y[~test][0]]!r}.")
-    if len(unseen):
-        warnings.warn(f"{problem} The model cannot learn them.", stacklevel=4)
+    return [f"{problem} The model cannot learn them."] if len(unseen) else []

@@ -25,8 +25,10 @@ from ...core.random.rng import seeded
 from ...core.user_code.fingerprint import fingerprint
 from ...readers import splits
 from ...readers.client_names import names_for_spec
-from ...readers.dependent_samples import has_windows, leak_note, split_keys
 from ...readers.held_out_clients import client_codes, named_sets
+from ...readers.samples.leaks import has_windows, leak_note
+from ...readers.samples.sample_keys import with_keys
+from ...readers.samples.sample_table import SampleTable, declared_order
 from ...readers.torch_data.dataset_reader import Reader, is_dataset, is_hugging_face
 from ...readers.torch_data.dataset_source import DatasetSource
 from ...readers.torch_data.sample_origins import origins
@@ -121,7 +123,8 @@ def _per_client(data: Any) -> dict[str, Any] | None:
 
 def _identifiers(field: str, values: np.ndarray, samples: int, given: Any) -> tuple[np.ndarray, tuple[str, ...]]:
     """Codes [samples] and names of groups or clients; as in tables, spellings that look identical are one value."""
-    return array_fields.tidied(*array_fields.encoded(array_fields.per_sample(field, values, samples)), given)
+    codes, names = array_fields.encoded(array_fields.per_sample(field, values, samples))
+    return array_fields.tidied(codes, names, declared_order(values=given).get("values"))
 
 
 class Contents:
@@ -169,7 +172,7 @@ class Contents:
     def _split_keys(self, train: list[Reader]) -> dict[str, np.ndarray]:
         by = [given if given is None or isinstance(given, bool) else self._values(name, train) for name, given in (
             ("split_by_time", self.request.split_by_time), ("split_by_id", self.request.split_by_id))]
-        return split_keys(by[0], by[1], self.origin[:len(self.positions)].numpy())
+        return with_keys(SampleTable(self.origin[:len(self.positions)].numpy()), by[0], by[1]).keys
 
     def _set_unlabelled_apart(self, train: list[Reader]) -> None:
         """Scan the labelled samples alone, and keep the first scan's source to read the others."""

@@ -124,7 +124,8 @@ class Datasets(UserObject, Supervised):
         if given.sha256 != self.sha256 and (earlier := given.value.request.as_earlier):
             with suppress(BadInput), warnings.catch_warnings(action="ignore"):
                 given = found if (found := earlier()).sha256 == self.sha256 else given
-        kept = ["disjoint_test", "stratified", "scaling_follows_model"]   # a run keeps the rules that it began with
+        # A run keeps the rules that it began with.
+        kept = ["disjoint_test", "stratified", "scaling_follows_model", "whole_persons"]
         if not self.stratified:
             kept += ["positive", "unlabelled_sha256"]
         given = given.model_copy(update={name: getattr(self, name) for name in kept})
@@ -241,6 +242,7 @@ def _task(request: Request, settings: Datasets, test: Any, favourable: Any, scal
                                                  options.fields(contents.kind, contents.fields["target_dims"]))
     labels = fields["labels"] or tuple(map(str, range(fields["width"])))
     fields |= named_classes(favourable, options.positive, labels if contents.kind == "classification" else ())
+    fields["whole_persons"] = "ids" in contents.keys and request.split_by_id is not True
     if contents.kind == "regression":
         fields |= _scaling(contents, settings.test_share, scale_targets)
         fields["scaling_follows_model"] = scale_targets is None and bool(fields["target_std"])

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-import torch
 
-from ...core.data.client_data import held_out_together
 from ...core.errors import BadInput
 from ...readers import splits
-from ...readers.dependent_samples import split_keys
+from ...readers.samples.sample_keys import with_keys
+from ...readers.samples.sample_table import SampleTable
+from ...readers.samples.splitting import Splitting, with_test_set_by_keys
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import
@@ -43,20 +43,29 @@ class AllRows:
         """
         if np.array_equal(used, self.labelled) or any(how is True for how in self.split_by.values()):
             return None
-        count = int(self.labelled.sum())
+        samples = SampleTable(np.empty(int(self.labelled.sum())))
+        if by_class:
+            samples = replace(samples, target=self.roles["outcome"][self.labelled].factorize()[0])
+        if "client" in self.roles:
+            samples = replace(samples, client=self.roles["client"][self.labelled].factorize()[0])
         try:
-            keys = {name: torch.from_numpy(ranks) for name, ranks in self.keys(self.labelled, np.empty(count)).items()}
+            samples = self._with_keys(samples, self.labelled)
+            if not samples.keys:
+                drawn = splits.random_mask(0, len(samples), share, samples.target).numpy()
+            else:
+                samples, is_cut_within_classes = with_test_set_by_keys(samples, Splitting(share))
+                if is_cut_within_classes:   # which the validation samples must follow too
+                    return None
+                drawn = samples.columns["is_test"]
         except BadInput:   # a row that is left out need not have a valid time
             return None
-        if keys:
-            drawn = held_out_together(torch.zeros(count, dtype=torch.int64), share, 0, **keys)
-        else:
-            classes = self.roles["outcome"][self.labelled].factorize()[0] if by_class else None
-            drawn = splits.random_mask(0, count, share, classes)
-        test = drawn.numpy()[used[self.labelled]]
+        test = drawn[used[self.labelled]]
         return test if test.any() and not test.all() else None
 
     def keys(self, rows: np.ndarray, x: np.ndarray) -> dict[str, np.ndarray]:
-        """`split_keys` of the rows of a mask, whose features are x."""
+        """The `SampleTable.keys` of the rows of a mask, whose features are x."""
+        return self._with_keys(SampleTable(x), rows).keys
+
+    def _with_keys(self, samples: SampleTable, rows: np.ndarray) -> SampleTable:
         by_time, by_id = (how if how is None or isinstance(how, bool) else how[rows] for how in self.split_by.values())
-        return split_keys(by_time, by_id, x)
+        return with_keys(samples, by_time, by_id)

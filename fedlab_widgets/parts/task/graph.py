@@ -13,7 +13,8 @@ from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.spec.keywords import keyword_hints
 from ...readers import splits
-from .arrays import Arrays, from_arrays
+from .array_reader import from_arrays
+from .arrays import Arrays
 
 STEPS = 2   # how far a node sees, as through the two layers of the usual graph convolutional net
 

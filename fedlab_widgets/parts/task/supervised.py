@@ -71,6 +71,8 @@ class Supervised(Classification):
                                  json_schema_extra=OMIT_DEFAULT)
     stratified: bool = Field(False, json_schema_extra=OMIT_DEFAULT, description=(
         "whether random splits ignore the features and keep the proportions of classes; not in earlier versions"))
+    whole_persons: bool = Field(False, json_schema_extra=OMIT_DEFAULT, description=(
+        "whether simulated partitions give all samples of an ID to one client; not in earlier versions"))
     scaling_follows_model: bool = Field(False, json_schema_extra=OMIT_DEFAULT, description=(
         "whether a model that cannot predict standardised targets gets them uncentred"))
 
@@ -156,7 +158,7 @@ class Supervised(Classification):
     def data_fields(self) -> dict[str, Any]:
         """The fields of `Data` that follow from the settings."""
         same = ("kind", "groups", "favourable", "validation", "width", "probabilities", "class_axis", "ignore_index",
-                "target_mean", "target_std", "positive", "stratified")
+                "target_mean", "target_std", "positive", "stratified", "whole_persons")
         classes = max(self.outputs, 2) if self.kind in ("classification", "segmentation") else self.outputs
         return {name: getattr(self, name) for name in same} | {
             "client_names": self._client_names, "labels": self.labels or tuple(map(str, range(classes)))}

@@ -17,7 +17,7 @@ from ...core.spec.keywords import keyword_hints
 from ...core.spec.part import part
 from ...readers import splits
 from ...readers.client_names import names_for_spec
-from ...readers.report import REPORTS
+from ...readers.report import REPORTS, warn_user
 from ...readers.text.byte_texts import MAX_BYTES, as_rows
 from ...readers.text.model_folder import fingerprint
 from ...readers.text.text_corpus import Columns
@@ -26,6 +26,7 @@ from ...readers.text.text_input import read_corpus
 from ...readers.text.text_samples import data_of, tokenised
 from ...readers.text.tokenizer import portable_name
 from . import array_fields, arrays
+from .array_reader import from_arrays
 from .language import TextTask
 from .objective import Options
 
@@ -111,11 +112,11 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
         fields = Options(metrics=metrics).fields("classification", 0)
         fields |= array_fields.named_classes(favourable, positive, labels)
         if not report.random_test:
-            array_fields.check_test_classes(rows["labels"], rows["test"], labels)
+            warn_user(name, array_fields.unseen_classes(rows["labels"], rows["test"], labels))
     if "validation" in rows:
         validation, fields["validation_samples"] = 0, int(rows["validation"].sum())
         if labels:
-            array_fields.check_test_classes(rows["labels"], rows["validation"], labels, "validation")
+            warn_user(name, array_fields.unseen_classes(rows["labels"], rows["validation"], labels, "validation"))
     for note in report.warnings:
         warnings.warn(f"{name}: {note}", stacklevel=4)
     pair = any(isinstance(text, tuple) for text in corpus.texts)
@@ -237,5 +238,5 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
     x, *others = rows.split([*map(len, every.values())])
     for argument, inputs in zip(separate, others, strict=True):
         held_out[argument] = (inputs, *held_out[argument][1:])
-    task = arrays.from_arrays(x, labels, client=client, name=name, keep_rows=keep_rows, **held_out, **options)
+    task = from_arrays(x, labels, client=client, name=name, keep_rows=keep_rows, **held_out, **options)
     return task.model_copy(update={"byte_texts": True})

@@ -10,7 +10,7 @@ import numpy as np
 
 from ...core.errors import BadInput
 from .leaf_json import is_leaf
-from .picture_layout import arranged
+from .picture_layout import arranged, is_image, without_classes
 from .picture_pixels import decode
 from .pictures import File, Pictures, ReadOptions, name_of, printable
 
@@ -53,7 +53,18 @@ def _walk(folder: str | Path, steps: File, above: tuple[tuple[int, int], ...]) -
 
 def read_pictures(folder: Path, files: Sequence[File], options: ReadOptions) -> Pictures:
     """The images among the files, at one size. Raises BadInput if the folders name no classes."""
-    places, left_out, notes = arranged(folder, files, options.label is not False)
+    unlisted = []
+    if (rows := options.rows) is not None:
+        unlisted = [file for file in files if is_image(file) and folder.joinpath(*file) not in rows]
+        files = [file for file in files if not is_image(file) or folder.joinpath(*file) in rows]
+        if not any(map(is_image, files)):
+            raise BadInput(f"the table has no usable row for any image in {folder.name!r}; add rows with their paths")
+    if rows is not None and options.label not in (None, False):
+        places, left_out, notes = without_classes(files)
+        places.sort(key=lambda place: rows[folder.joinpath(*place.file)])
+    else:
+        places, left_out, notes = arranged(folder, files, options.label is not False)
+    left_out |= dict.fromkeys(map(name_of, unlisted), "without a usable row in the table")
     decoded = decode(folder, [folder.joinpath(*place.file) for place in places], options)
     left_out |= {name_of(places[i].file): why for i, why in decoded.failed.items()}
     used = [places[i] for i in decoded.used]

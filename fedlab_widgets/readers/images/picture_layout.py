@@ -31,8 +31,7 @@ class Place:
 def arranged(folder: Path, files: Sequence[File], labelled: bool = True
              ) -> tuple[list[Place], dict[str, str], list[str]]:
     """The images with their classes and clients, the reason for each file that is left out, and notes."""
-    left_out = {name_of(file): "not a supported image format such as PNG or JPEG" for file in files
-                if Path(file[-1]).suffix.lower() not in KINDS}
+    left_out = _other_files(files)
     folders = {file: file[:-1] for file in files if name_of(file) not in left_out}
     while len({steps[:1] for steps in folders.values()}) == 1 and min(map(len, folders.values())) > 1:
         folders = {file: steps[1:] for file, steps in folders.items()}   # one folder around all the others
@@ -44,7 +43,7 @@ def arranged(folder: Path, files: Sequence[File], labelled: bool = True
         raise BadInput(f"path = {folder.name!r}: its images are "
                        + (f"{depth} folders deep" if depths else "not in class folders")
                        + "; put them into one folder per class (cats/1.png), or per client and class (hospital "
-                         "A/cats/1.png)")
+                         "A/cats/1.png), or name a table's column with their classes as label=")
     places = []
     for file, steps in folders.items():
         if len(steps) == depth or len(steps) == 1 and splits.get(file, "train") != "train":
@@ -59,6 +58,23 @@ def arranged(folder: Path, files: Sequence[File], labelled: bool = True
                      if not place.test and not place.client}
         places = [place for place in places if place.test or place.client]
     return places, left_out, [*notes, *_doubts(places)]
+
+
+def without_classes(files: Sequence[File]) -> tuple[list[Place], dict[str, str], list[str]]:
+    """Like `arranged`, for images whose labels come from a table. Their folders name at most a split."""
+    folders = {file: file[:-1] for file in files if is_image(file)}
+    splits = _without_split_folders(folders, {})[1]
+    places = [Place(file, "", "", False) for file in folders]
+    notes: list[str] = []
+    return _with_test_set(places, splits, {}, notes), _other_files(files), notes
+
+
+def is_image(file: File) -> bool:
+    return Path(file[-1]).suffix.lower() in KINDS
+
+
+def _other_files(files: Sequence[File]) -> dict[str, str]:
+    return {name_of(file): "not a supported image format such as PNG or JPEG" for file in files if not is_image(file)}
 
 
 def _without_split_folders(folders: dict[File, File], left_out: dict[str, str]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -18,6 +18,7 @@ from .photos import Photo
 
 File = tuple[str, ...]   # the path of a file below the folder that is read
 SOME = 3          # names of files in a sentence
+SOME_CLASSES = 12
 EACH_VALUE = 9    # bytes that a run takes for one: a byte, a float32 in the task, and one more where rows are dealt out
 
 
@@ -30,6 +31,7 @@ class ReadOptions:
     bits: int | None = None
     label: Any = None   # a column, or False for unlabelled images
     client: str | None = None
+    rows: Mapping[Path, int] | None = None   # if a table lists the images: the row of each one that is used
 
 
 @dataclass(frozen=True)
@@ -63,14 +65,16 @@ class Pictures:
     bits: int | None = None
     test_client: np.ndarray | None = None   # the names [rows] that a separate test folder gives, else None
     photos: Sequence[Photo] = ()            # the originals, if x was decoded from image files
-    group: Sequence[str] | None = None
 
-    def report(self) -> FolderReport:
-        """What became of the files."""
+    def report(self, classes: Sequence[str] = ()) -> FolderReport:
+        """What became of the files, given the classes that were found."""
         rows, *shape = self.x.shape
         said = [f"{rows:,} samples of {shape[0]:,} values are used." if len(shape) == 1 else
                 f"{rows:,} images are used, {shape[1]} × {shape[2]} pixels, "
                 f"{'greyscale' if shape[0] == 1 else 'in colour'}.", *self.facts]
+        if classes:
+            shown = [*map(repr, classes[:SOME_CLASSES]), *["…"] * (len(classes) > SOME_CLASSES)]
+            said.append(f"The {len(classes):,} classes are {', '.join(shown)}.")
         if self.test is not None:
             said.append(f"{self.test.sum():,} of them are the predefined test set.")
         if self.client is not None and (clients := len(set(self.client) - {""})) > 1:
@@ -91,6 +95,18 @@ def check_room(folder: Path, rows: int, shape: Sequence[int], way_out: str) -> N
         what = f"images of {shape[1]} × {shape[2]} pixels" if len(shape) == 3 else "samples"
         raise BadInput(f"path = {folder.name!r}: a run on its {rows:,} {what} needs {size(need)} of memory, and "
                        f"{size(there)} are free; {way_out}")
+
+
+def in_folder_order(values: Iterable[str]) -> list[str]:
+    """The distinct names, sorted as text, or by size if all are whole numbers. Stored runs depend on it.
+
+    >>> in_folder_order(["10", "9", "10"])
+    ['9', '10']
+    """
+    names = set(values)
+    if all(name.isascii() and name.isdigit() for name in names):
+        return sorted(names, key=lambda name: (len(name.lstrip("0")), name.lstrip("0"), name))
+    return sorted(names)
 
 
 def name_of(file: File) -> str:

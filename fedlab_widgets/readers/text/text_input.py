@@ -26,20 +26,20 @@ def read_corpus(texts: Any, columns: Columns, test: Any = None, format: Format =
                 argument: str = "texts", validation: Any = None) -> Corpus:
     """Read the arguments of `from_texts`. Raises BadInput."""
     reading, given = Reading(format._replace(wanted=columns.named), test), None
-    if not is_mask(test) and not splits.is_share(test):
+    if not splits.is_mask(test) and not splits.is_share(test):
         given, source, files = _read_held_out("test", test, columns, reading.format)
         reading = reading._replace(test=source, test_files=files)
     validation_set = None
-    if not is_mask(validation) and not splits.is_share(validation):
+    if not splits.is_mask(validation) and not splits.is_share(validation):
         validation_set, source, files = _read_held_out("validation", validation, columns, reading.format)
         reading = reading._replace(validation=source, validation_files=files)
     records = records_of(texts, argument, reading)
     if records.test and _lacks_labels(records.test, columns):
         records = records_of(texts, argument, reading._replace(validation_first=True))
     corpus = corpus_of(records, columns, argument)
-    if is_mask(validation):
+    if splits.is_mask(validation):
         corpus.validation = splits.mask_of(validation, len(corpus.texts), "texts, ", "validation").tolist()
-    if is_mask(test):
+    if splits.is_mask(test):
         corpus.test = splits.mask_of(test, len(corpus.texts), "texts, ").tolist()
     else:
         _use_split_column(corpus, records, test if records.test is None else True)
@@ -71,11 +71,6 @@ def _read_held_out(argument: str, given: Any, columns: Columns, format: Format) 
     texts, its_columns = columns_of_test(given, columns, argument)
     records = records_of(texts, argument, Reading(format, splits=False))
     return _test_set(records, its_columns, columns.client, argument), texts, tuple(records.files)
-
-
-def is_mask(test: Any) -> bool:
-    kind = str(getattr(test, "dtype", ""))
-    return "bool" in kind or isinstance(test, list) and bool(test) and all(isinstance(flag, bool) for flag in test)
 
 
 def columns_of_test(test: Any, columns: Columns, argument: str = "test") -> tuple[Any, Columns]:

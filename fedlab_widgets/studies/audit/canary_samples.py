@@ -16,7 +16,7 @@ from ...engine.plan import Plan, begin
 from ...experiments.experiment import Evaluation, Experiment
 from ...parts.local.base import Local
 from ...parts.partition.iid import IID
-from ...parts.task.arrays import from_arrays
+from ...parts.task.array_reader import from_arrays
 
 FEATURES, VALUES = 4000, 2**24  # of the table, at most
 PRESENT = 500  # canaries in it, at most

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from ...core.errors import BadInput
 from ...disparity.pid import MOST_GROUPS
-from ...parts.task.frame import MOST_LABELS
+from ...parts.task.frame_plan import MOST_LABELS
 from ...readers.tables.frame_columns import counts_rows, kind_of, values_of, words_in
 from ...readers.tables.table import Table
 

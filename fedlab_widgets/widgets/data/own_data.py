@@ -17,7 +17,8 @@ from ...core.language import translate
 from ...parts.partition.base import Partition
 from ...parts.partition.natural import Natural
 from ...parts.task.arrays import Arrays
-from ...parts.task.frame import from_table, made_by, plan
+from ...parts.task.frame import from_table, made_by
+from ...parts.task.frame_plan import plan
 from ...parts.task.interactions import from_interactions
 from ...parts.task.origin import read_from
 from ...readers.features import TEXT_BACKBONE

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
 from ...parts.task.arrays import Arrays
-from ...parts.task.frame import MOST_LABELS
+from ...parts.task.frame_plan import MOST_LABELS
 from ...parts.task.texts import from_texts
 
 if TYPE_CHECKING:

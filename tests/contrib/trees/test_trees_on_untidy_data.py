@@ -15,7 +15,7 @@ from torch.nn import functional as F
 import fedlab_widgets as fl
 from fedlab_widgets.contrib.trees.quantile_bins import PASSES, PROBES
 from fedlab_widgets.parts.task.arrays import same_data
-from fedlab_widgets.parts.task.frame import Plan
+from fedlab_widgets.parts.task.frame_plan import Plan
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error:.*(one bin|has grown)"),
               pytest.mark.filterwarnings("ignore:.*unscaled")]

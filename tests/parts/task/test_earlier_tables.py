@@ -83,7 +83,7 @@ def test_a_run_and_a_sweep_continue_on_their_rows(tmp_path):
     experiment, how = fl.Experiment(task=old, rounds=1), {"seeds": 1, "out": tmp_path / "sweep", "progress": False}
     fl.run(experiment, out=tmp_path / "run", progress=False)
     fl.sweep(experiment, {"local.lr": [0.1]}, **how)
-    del arrays._ROWS[old.sha256]
+    del arrays.ROWS[old.sha256]
     task = made("merged codes", tmp_path)
     run = fl.open_run(tmp_path / "run").resume(rounds=2, task=task, progress=False)
     assert len(run.history) == 2 and (len(run.clients), len(task.clients)) == (2, 3)

@@ -147,7 +147,7 @@ def test_a_run_folder_can_keep_the_pictures(tmp_path):
     fl.run(fl.Experiment(task=task, partition=fl.IID(clients=2), net="logistic", rounds=1),
            tmp_path / "run", progress=False)
     from fedlab_widgets.parts.task import arrays
-    arrays._ROWS.pop(task.sha256, None)
+    arrays.ROWS.pop(task.sha256, None)
     after = fl.Run(tmp_path / "run").experiment.task.load()
     assert all(torch.equal(getattr(before, name), getattr(after, name)) for name in ("x", "y", "test_x", "test_y"))
 

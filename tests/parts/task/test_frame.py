@@ -8,7 +8,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.parts.task.arrays import rows_of
-from fedlab_widgets.parts.task.frame import plan
+from fedlab_widgets.parts.task.frame_plan import plan
 from fedlab_widgets.readers.tables.read_table import read_table
 
 
@@ -103,10 +103,10 @@ def test_whole_numbers_keep_their_names_beside_gaps():
 
 
 @pytest.mark.parametrize("how, said", [
-    ({"outcome": "job"}, "outcome = 'job' is not a column of the frame; its columns are 'hired', 'sex', 'site'"),
+    ({"outcome": "job"}, "outcome = 'job' is not a column of the table; its columns are 'hired', 'sex', 'site'"),
     ({"sensitive": "race"}, "sensitive = 'race' is not a column"),
     ({"exclude": "race"}, "exclude = 'race' is not a column"),
-    ({"outcome": ["hired", "sex"]}, r"fl.from_arrays\(X, frame\[\['hired', 'sex'\]\]\)"),
+    ({"outcome": ["hired", "sex"]}, "outcome names several columns, but 'hired' does not hold numbers"),
     ({"sensitive": "hired"}, "sensitive = 'hired' is also the outcome"),
     ({"favourable": "maybe"}, "favourable = 'maybe' is not a value of 'hired'; its values are no, yes"),
     ({"missing": "mean"}, "missing = 'mean' must be \"category\" or \"drop\""),
@@ -223,7 +223,7 @@ def test_a_run_folder_holds_rows_only_when_asked(tmp_path, frame):
 
 
 @pytest.mark.slow
-def test_a_run_without_its_rows_still_shows_and_says_how_to_go_on(tmp_path, frame, monkeypatch):
+def test_a_run_without_its_rows_still_shows_and_says_how_to_go_on(tmp_path, frame):
     from fedlab_widgets.engine.build_world import _rows as loaded
     from fedlab_widgets.engine.build_world import forget_worlds
     from fedlab_widgets.parts.task import arrays
@@ -236,7 +236,7 @@ def test_a_run_without_its_rows_still_shows_and_says_how_to_go_on(tmp_path, fram
     assert part.status == "stopped" and len(part.history) < 2
     forget_worlds()
     loaded.cache_clear()
-    monkeypatch.setattr(arrays, "_ROWS", {})   # as in another process
+    del arrays.ROWS[whole.experiment.task.sha256]   # as in another process
     run = fl.open_run(whole.path)
     assert len(run.history) == 2 and run.counts().shape == (2, 2, 2, 2) and len(run.clients) == 2
     assert run.experiment.task.groups == ("f", "m") and WhatIf.of(run).frozen.favourable == 1

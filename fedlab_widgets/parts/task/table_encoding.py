@@ -1,0 +1,157 @@
+"""Turns a table of samples into numbers, and finds the task's kind, loss and metrics. It serves every reader."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from ...core.errors import BadInput
+from ...core.identifiers import clean, matcher
+from ...readers import splits
+from ...readers.held_out_clients import TEST_CLIENT, client_codes
+from ...readers.samples.leaks import leak_notes
+from ...readers.samples.sample_table import SampleTable
+from ...readers.samples.splitting import Split, Splitting
+from ...readers.unlabelled import marker_notes
+from . import array_fields
+from .objective import Options
+from .supervised import NO_TARGETS
+
+COLUMNS = {"y": "target", "group": "group", "client": "client"}  # of the table, by the names of their arrays
+
+
+class Encoded(NamedTuple):
+    """The training and test samples as numbers.
+
+    Attributes:
+        rows: The arrays "x", "y" and "group" and, if there are any, "client", "test", "times" and "ids".
+        names: What the codes in "y", "group" and "client" stand for.
+        fields: Those of the task that follow from the samples and the arguments.
+        notes: What the user must be told.
+        untidy: The rows and names before spellings were merged and ordered, if that changed them.
+    """
+
+    rows: dict[str, np.ndarray]
+    names: dict[str, tuple[str, ...]]
+    fields: dict[str, Any]
+    notes: list[str]
+    untidy: tuple[dict[str, np.ndarray], dict[str, tuple[str, ...]]] | None
+
+
+def encode(split: Split, splitting: Splitting, options: Options, favourable: Any = None) -> Encoded:
+    """Encode and check the samples of a split. Raises BadInput for targets that do not suit the options."""
+    samples = split.samples
+    rows, names, fields = _sorted_codes(samples, options)
+    notes = [*samples.notes]
+    if "client" in names and splitting.test is not None:
+        notes += splits.marked(names["client"], splitting.test)[1]
+    if split.has_named_test_set and all(map(splits.is_split, names["client"])):
+        del rows["client"], names["client"]
+    untidy = dict(rows), dict(names)
+    for name, column in COLUMNS.items():
+        if names.get(name):
+            rows[name], names[name] = array_fields.tidied(rows[name], names[name], samples.order.get(column))
+    if samples.classes:
+        rows["y"], names["y"] = _among(names["y"], samples.classes)[rows["y"]], samples.classes
+    if "client" in rows and "test" in rows:
+        if isinstance(test := splitting.test, SampleTable):
+            rows[TEST_CLIENT], unknown = client_codes(test.client_names, names["client"], "test")
+            notes += unknown
+        else:  # within one column, a client that is only tested is no misspelling
+            rows[TEST_CLIENT] = client_codes(samples.client_names[rows["test"]], names["client"], "test")[0]
+    if len(names["y"]) == 1:
+        raise BadInput(f"y contains only one class, {names['y'][0]}; a task needs at least two")
+    if names["y"] and "test" in rows:
+        notes += array_fields.unseen_classes(rows["y"], rows["test"], names["y"])
+    notes += leak_notes(samples, splitting, rows["y"], split.validation is not None)
+    notes += marker_notes(names["y"], splitting.unlabelled)
+    fields |= array_fields.named_classes(favourable, options.positive, names["y"])
+    fields |= {
+        "groups": ("all",) if samples.group is None else names["group"],
+        "validation": splitting.validation if split.validation is None else 0,
+        "test_share": splitting.test_share,
+        "stratified": True,
+        "ids_of_copies": splitting.by_id is True,
+        "whole_persons": samples.id is not None and splitting.by_id is not True,
+    }
+    return Encoded(rows, names, fields, notes, untidy if names != untidy[1] else None)
+
+
+def encode_validation(
+    samples: SampleTable, trained: Encoded
+) -> tuple[dict[str, np.ndarray], tuple[str, ...], list[str]]:
+    """Encode the user's validation set like the other samples. Raises BadInput for a label that those lack.
+
+    Returns:
+        The arrays, the names of the groups that only these samples have, and notes.
+    """
+    if not len(samples):
+        raise BadInput("validation selects no labelled sample. Give at least one, or validation=0.")
+    rows, names, zeros = trained.rows, trained.names, np.zeros(len(samples), dtype=np.int64)
+    group, new_groups = (zeros, ()) if samples.group is None else _known_codes(samples.group, names["group"])
+    y = _known_targets(zeros if samples.target is None else samples.target, rows["y"], names["y"])
+    stored = {"x": samples.input, "y": y, "group": group, "index": samples.columns.get("index", zeros - 1)}
+    notes: list[str] = []
+    if "client" in rows:
+        stored["client"], notes = client_codes(samples.client_names, names["client"], "validation")
+    if new_groups:
+        notes.append(f"validation has groups that the training data lack: {splits.some(new_groups)}")
+    known = splits.sample_hashes(rows["x"], rows["y"])[~rows["test"] if "test" in rows else slice(None)]
+    notes += splits.overlap(known, splits.sample_hashes(samples.input, y), "validation")
+    return {name: np.ascontiguousarray(values) for name, values in stored.items()}, new_groups, notes
+
+
+def _sorted_codes(
+    samples: SampleTable, options: Options
+) -> tuple[dict[str, np.ndarray], dict[str, tuple[str, ...]], dict[str, Any]]:
+    """The rows, names and fields, with each name as it was given. Clients are those that have training samples."""
+    rows, names = {"x": samples.input, **samples.keys}, dict[str, tuple[str, ...]]()
+    if samples.target is None:
+        rows["y"], names["y"], fields = np.zeros(len(samples)), (), dict(NO_TARGETS)
+    else:
+        rows["y"], names["y"], fields = array_fields.targets(samples.target, options)
+    rows["group"], names["group"] = array_fields.encoded(samples.columns.get("group", np.zeros(len(samples), int)))
+    if samples.is_test is not None:
+        rows["test"] = samples.is_test
+    if samples.client is not None:
+        trained = slice(None) if samples.is_test is None else np.flatnonzero(~samples.is_test)
+        rows["client"] = np.full(len(samples), -1, dtype=np.int64)
+        rows["client"][trained], names["client"] = array_fields.encoded(samples.client[trained])
+    return rows, names, fields
+
+
+def _among(names: Sequence[str], classes: Sequence[str]) -> np.ndarray:
+    places = {clean(name): place for place, name in enumerate(classes)}
+    return np.array([places[name] for name in names], dtype=np.int64)
+
+
+def _known_targets(y: np.ndarray, trained: np.ndarray, labels: tuple[str, ...]) -> np.ndarray:
+    if labels:
+        codes, unseen = _known_codes(y, labels)
+        if unseen:
+            raise BadInput(
+                f"validation has labels that the training data lack: {splits.some(unseen)}. Spell them as in "
+                f"training, for example {labels[0]!r}, or drop these samples."
+            )
+        return codes
+    try:
+        y = y.astype(trained.dtype)
+    except (TypeError, ValueError) as error:
+        raise BadInput(f"validation y must hold numbers, as the training targets do ({error}).") from None
+    if not np.isfinite(y).all():
+        raise BadInput("validation y has infinite values. Drop these samples.")
+    return y
+
+
+def _known_codes(values: np.ndarray, names: tuple[str, ...]) -> tuple[np.ndarray, tuple[str, ...]]:
+    """The index of each value among the names and then the new names, and those."""
+    import pandas as pd
+
+    places, distinct = pd.factorize(values.reshape(-1))
+    find = matcher(names)
+    spelled = [find(value) or clean(str(value)) for value in distinct]
+    new = tuple(sorted(set(spelled) - set(names)))
+    index = {name: i for i, name in enumerate((*names, *new))}
+    return np.array([index[name] for name in spelled], dtype=np.int64)[places], new

@@ -1,0 +1,91 @@
+"""The one table that all readers fill."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+import numpy as np
+
+COLUMNS = ("input", "target", "client", "group", "id", "time", "is_test", "is_validation", "index")
+
+
+@dataclass(frozen=True, eq=False)
+class SampleTable:
+    """One row per sample. A column that the data lack is None.
+
+    Attributes:
+        input: The features [n, ...]. If the reader keeps the inputs itself, a hash [n, 1] of each.
+        target: The user's own values [n, ...], as are those of `client` and `group`.
+        client: In a test or validation set, it may be None for some samples.
+        group: The sensitive attribute.
+        id: The rank of each sample's ID, as `with_keys` gives it.
+        time: The rank of each sample's time.
+        is_test: The test set, if the data define it.
+        is_validation: Likewise the validation set.
+        index: Each sample's position in the user's training data, if it is part of them and not at its own.
+        order: For "target", "client" and "group", the order of their names, if the data declare one.
+        classes: All classes of a published dataset. They keep their numbers even if some have no samples.
+        notes: What the user must be told about these samples.
+    """
+
+    input: np.ndarray
+    target: np.ndarray | None = None
+    client: np.ndarray | None = None
+    group: np.ndarray | None = None
+    id: np.ndarray | None = None
+    time: np.ndarray | None = None
+    is_test: np.ndarray | None = None
+    is_validation: np.ndarray | None = None
+    index: np.ndarray | None = None
+    order: Mapping[str, Sequence[Any]] = field(default_factory=dict)
+    classes: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+
+    def __len__(self) -> int:
+        return len(self.input)
+
+    @classmethod
+    def joined(cls, tables: Sequence[SampleTable]) -> SampleTable:
+        """The rows of several tables, in the columns that all of them have."""
+        if len(tables) == 1:
+            return tables[0]
+        shared = [name for name in COLUMNS if all(name in table.columns for table in tables)]
+        columns: dict[str, Any] = {name: np.concatenate([table.columns[name] for table in tables]) for name in shared}
+        return replace(tables[0], **dict.fromkeys(COLUMNS) | columns)
+
+    @property
+    def columns(self) -> dict[str, np.ndarray]:
+        """Those that it has."""
+        return {name: values for name in COLUMNS if (values := getattr(self, name)) is not None}
+
+    @property
+    def keys(self) -> dict[str, np.ndarray]:
+        """Its times or IDs, under the name of their field in `Data`."""
+        return {f"{name}s": values for name, values in self.columns.items() if name in ("time", "id")}
+
+    @property
+    def client_names(self) -> np.ndarray:
+        """The column of clients, with None for each sample if there is none."""
+        return np.full(len(self), None) if self.client is None else self.client
+
+    def only(self, mask: np.ndarray) -> SampleTable:
+        """The rows of a mask."""
+        if mask.all():
+            return self
+        columns: dict[str, Any] = {name: values[mask] for name, values in self.columns.items()}
+        return replace(self, **columns)
+
+    def of_client(self, names: Any) -> SampleTable:
+        """The held-out samples with the name of their client: one for all, one for each, or None."""
+        return replace(self, client=np.full(len(self), names, dtype=object))
+
+    def noting(self, *notes: str) -> SampleTable:
+        return replace(self, notes=(*self.notes, *notes))
+
+
+def declared_order(**columns: Any) -> dict[str, Sequence[Any]]:
+    """The `order` of a table: the categories of those of its columns that are ordered categoricals."""
+    dtypes: dict[str, Any] = {name: getattr(values, "dtype", None) for name, values in columns.items()}
+    return {name: [*dtype.categories] for name, dtype in dtypes.items() if getattr(dtype, "ordered", False)}

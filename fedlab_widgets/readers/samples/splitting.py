@@ -1,0 +1,168 @@
+"""Divides a table of samples into training, validation, test and unlabelled samples."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple
+
+import numpy as np
+import torch
+
+from ...core.data.client_data import held_out_together
+from ...core.errors import BadInput
+from .. import splits
+from ..unlabelled import is_unlabelled
+from .sample_table import SampleTable
+
+SHORTEST_BLOCK = 10  # consecutive samples of a class, on average, from which the classes come in blocks
+WITHIN_CLASSES = (
+    "the classes come in blocks, so the latest samples would lack some; the latest of each class are held out instead. "
+    "For one cutoff, pass a mask as test="
+)
+
+
+@dataclass(frozen=True, eq=False)
+class Splitting:
+    """The arguments that all readers have for the split.
+
+    Attributes:
+        test: A fraction, None for the default, a mask of the table's rows, or a separate `SampleTable`.
+        validation: Likewise.
+        by_time: The user's `split_by_time`, with any columns replaced by their values for the table's rows.
+        by_id: Likewise `split_by_id`.
+        unlabelled: The label of samples that have none.
+        follows_blocks: False cuts by time whatever the classes are, as versions up to 0.8 did.
+        other_form: How else the reader takes a test set, for an error message.
+    """
+
+    test: Any = None
+    validation: Any = 0.2
+    by_time: Any = None
+    by_id: Any = None
+    unlabelled: Any = None
+    follows_blocks: bool = True
+    other_form: str = ""
+
+    @property
+    def test_share(self) -> float:
+        return splits.share_of(self.test)
+
+
+class Split(NamedTuple):
+    """What has become of a table's rows.
+
+    Attributes:
+        samples: The training and test samples, with any separate test set at the end. Their `is_test` is None if the
+            test set is still to be drawn at random. Their clients, times and IDs cover only the table's own rows.
+        validation: The user's validation set, if any.
+        used: The mask of the table's rows that are in `samples`.
+        spare: The mask of its unlabelled rows that may be trained on.
+        has_named_test_set: Whether values of the client column, such as "test", have defined the test set.
+        is_cut_within_classes: Whether the split by time was made within each class.
+    """
+
+    samples: SampleTable
+    validation: SampleTable | None
+    used: np.ndarray
+    spare: np.ndarray
+    has_named_test_set: bool = False
+    is_cut_within_classes: bool = False
+
+
+def split(table: SampleTable, splitting: Splitting) -> Split:
+    """Apply the arguments to a table. Raises BadInput for an invalid mask, and if no test sample is left."""
+    table = _with_masks(table, splitting)
+    labelled = np.ones(len(table), dtype=bool)
+    if table.target is not None:
+        labelled = ~is_unlabelled(table.target, splitting.unlabelled)
+    validation = splitting.validation if isinstance(splitting.validation, SampleTable) else None
+    validated = np.zeros(len(table), dtype=bool)
+    if table.is_validation is not None:
+        validated = table.is_validation
+        validation = replace(table, index=np.arange(len(table))).only(validated & labelled)
+    table, has_named_test_set = _with_named_test_set(table, splitting, labelled & ~validated)
+    used, spare = labelled & ~validated, ~labelled & ~validated
+    if table.is_test is not None:
+        spare &= ~table.is_test
+    samples, is_cut_within_classes = table.only(used), False
+    if isinstance(splitting.test, SampleTable):
+        samples = _with_separate_test_set(samples, splitting.test)
+    elif samples.is_test is None and samples.keys:
+        samples, is_cut_within_classes = with_test_set_by_keys(samples, splitting)
+    return Split(samples, validation, used, spare, has_named_test_set, is_cut_within_classes)
+
+
+def with_test_set_by_keys(samples: SampleTable, splitting: Splitting) -> tuple[SampleTable, bool]:
+    """Draw a test set of whole IDs, or of the latest times. Also returns whether that was done within each class."""
+    import pandas as pd
+
+    share = splitting.test_share
+    client, names = pd.factorize(np.zeros(len(samples), int) if samples.client is None else samples.client, sort=True)
+    is_test = _drawn_together(samples, client * (splitting.by_time is True), share)
+    is_cut_within_classes = bool(splitting.follows_blocks and share and _needs_cut_by_class(samples, client, is_test))
+    if is_cut_within_classes:
+        samples = replace(samples, time=_times_within_classes(samples, client)).noting(WITHIN_CLASSES)
+        is_test = _drawn_together(samples, client, share)
+    if share and not is_test.any():
+        argument = "split_by_id" if samples.time is None else "split_by_time"
+        raise BadInput(f"{argument} leaves no test samples; it needs at least two distinct values")
+    if lost := [str(names[i]) for i in np.setdiff1d(client[is_test], client[~is_test])]:
+        samples = samples.noting(f"clients with only test samples do not train: {splits.some(lost)}")
+    return replace(samples, is_test=is_test), is_cut_within_classes
+
+
+def _with_masks(table: SampleTable, splitting: Splitting) -> SampleTable:
+    masks: dict[str, Any] = {}
+    for argument in ("validation", "test"):
+        given = getattr(splitting, argument)
+        if not splits.is_share(given) and not isinstance(given, SampleTable):
+            masks[f"is_{argument}"] = splits.mask_of(given, len(table), splitting.other_form, argument)
+    table = replace(table, **masks)
+    if table.is_test is not None:
+        validated = np.zeros_like(table.is_test) if table.is_validation is None else table.is_validation
+        splits.check_disjoint(table.is_test, validated)
+    return table
+
+
+def _with_named_test_set(table: SampleTable, splitting: Splitting, used: np.ndarray) -> tuple[SampleTable, bool]:
+    """A client such as "test" is the test set, unless there is another."""
+    if table.client is None or table.is_test is not None or splitting.test is not None:
+        return table, False
+    marks, notes = splits.marked(dict.fromkeys(table.client[used].tolist()), None)
+    if marks:
+        table = replace(table, is_test=np.isin(table.client, marks))
+    return table.noting(*notes), bool(marks)
+
+
+def _with_separate_test_set(samples: SampleTable, test: SampleTable) -> SampleTable:
+    joined = SampleTable.joined([replace(samples, client=None), test])
+    is_test = np.arange(len(joined)) >= len(samples)
+    return replace(joined, client=samples.client, id=samples.id, time=samples.time, is_test=is_test)
+
+
+def _drawn_together(samples: SampleTable, owner: np.ndarray, share: float) -> np.ndarray:
+    keys = {name: torch.from_numpy(ranks) for name, ranks in samples.keys.items()}
+    return held_out_together(torch.from_numpy(owner.astype(np.int64)), share, 0, **keys).numpy()
+
+
+def _needs_cut_by_class(samples: SampleTable, client: np.ndarray, is_test: np.ndarray) -> bool:
+    """Whether the classes were recorded one after the other, so that a class is on only one side of the cut."""
+    import pandas as pd
+
+    if samples.time is None or samples.target is None or samples.target.ndim > 1:
+        return False
+    classes = pd.factorize(samples.target)[0]
+    if not len(np.setxor1d(classes[is_test], classes[~is_test])):
+        return False
+    order = np.lexsort((samples.time, client))
+    starts_block = (np.diff(classes[order], prepend=-1) != 0) | (np.diff(client[order], prepend=-1) != 0)
+    blocks = np.bincount(classes[order][starts_block])
+    return bool((np.bincount(classes) >= SHORTEST_BLOCK * blocks).all())
+
+
+def _times_within_classes(samples: SampleTable, client: np.ndarray) -> np.ndarray:
+    """Ranks in which all classes of a client begin and end together. The validation samples follow them too."""
+    import pandas as pd
+
+    progress = pd.Series(samples.time).groupby([client, samples.target]).rank(method="max", pct=True)
+    return np.unique(progress, return_inverse=True)[1].astype(np.int64)
