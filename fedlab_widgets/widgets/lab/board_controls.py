@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
 from ...core.language import speaking, translate
+from ...runs.report.run_names import with_number
 from ..state import actions, offers
 from ..state.baselines import baselines_for
 from ..state.lab_state import LabState
@@ -101,6 +102,7 @@ class BoardControls:
             conflict = state.conflicts.find() if state.is_shown else None
             can_restore = self._session.earlier is not None and not (history.runs or history.variations)
             others = [each for each in history.runs if each is not own and each.last_round]
+            titles = [each.axis.title for each in history.variations]
             self._board.controls = {
                 "buttons": [self._button(name) for name in actions.available(state)],
                 "busy": state.is_training,
@@ -113,7 +115,7 @@ class BoardControls:
                 "earlier": [
                     (each.place, each.name, not own or data(each.experiment) != data(own.experiment)) for each in others
                 ],
-                "figures": [each.axis.title for each in history.variations],
+                "figures": [with_number(title, titles[: i + 1].count(title)) for i, title in enumerate(titles)],
                 "can_repeat": bool(offers.repeatable(state)),
                 "restore": translate("Restore the earlier settings and runs") if can_restore else "",
                 "offer": offer.label if offer else "",

@@ -25,6 +25,7 @@ from ..state.baselines import without_federation
 from ..state.phase import AT_WORK, Phase
 from ..state.runner import TICK, Runner
 from ..state.settings.partition_preview import Preview
+from ..state.settings.user_code import outdated_names
 from .common_test_set import scores_on_test_set
 from .join_results import Outcome
 
@@ -74,8 +75,8 @@ class ClientBaselines:
         missing = [baseline for baseline, outcome in zip(baselines, outcomes, strict=True) if not outcome]
         if not missing:
             return [outcome for outcome in outcomes if outcome]
-        if refreshed(e) != e:
-            raise BadInput(translate("Your code has changed since “{name}” was trained.", name=e.name))
+        if outdated_names(e) or refreshed(e) != e:
+            raise BadInput(translate("The model's code or files have changed since this run was trained."))
         if self._training is None:
             self._training = Training(e, missing, sum(_seconds(run, baseline) for baseline in missing))
             if self._training.seconds <= UNASKED_SECONDS:

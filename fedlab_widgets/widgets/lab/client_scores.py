@@ -126,7 +126,8 @@ def _result(title: str, result: JoinResult, record: Record) -> dict[str, Any]:
 
 def _answer(result: JoinResult, record: Record) -> str:
     effect = result.effect
-    size = numerals(effect.metric.format(abs(effect.difference)))
+    gain = abs(effect.difference)
+    size = numerals(effect.metric.format(gain if effect.metric.unit else float(f"{gain:.2g}")))
     if effect.metric.unit:
         size = translate("{size} points", size=size)
     if effect.verdict == "better":

@@ -175,16 +175,19 @@ def _privacy_clause(difference: Difference, good: bool | None) -> Clause:
     before, after = map(_guarantee_text, difference.guarantees, (effect.before, effect.after))
     if before == after:
         return Clause("epsilon", translate("both have {guarantee}", guarantee=after))
+    first, second = difference.guarantees
+    if first and second and first.caveat_kinds == second.caveat_kinds:  # they are stated once
+        before = _guarantee_text(first, effect.before, has_caveats=False)
     return Clause("epsilon", translate("privacy went from {before} to {after}", before=before, after=after), True, good)
 
 
-def _guarantee_text(guarantee: Guarantee | None, epsilon: float) -> str:
+def _guarantee_text(guarantee: Guarantee | None, epsilon: float, has_caveats: bool = True) -> str:
     if guarantee is None or math.isinf(epsilon):
         return translate("no guarantee")
     unit = translate("per {unit}", unit=translate(guarantee.unit))
     text = f"ε\u00a0=\u00a0{numerals(number(epsilon))} {unit}"
     kinds = ", ".join(map(translate, guarantee.caveat_kinds))
-    return f"{text} ({translate('caveat: {kinds}', kinds=kinds)})" if kinds else text
+    return f"{text} ({translate('caveat: {kinds}', kinds=kinds)})" if kinds and has_caveats else text
 
 
 def _label(metric: Metric, run: Record) -> str:

@@ -26,6 +26,7 @@ from ..kit import field_texts
 from .settings.main_controls import CONTROLS, control_at, controls, value_text
 from .settings.shared_numbers import chosen_part, shared_numbers
 from .settings.side_effects import automatic_numbers
+from .settings.trial import slot_of
 
 NAMED = 3   # changes that a sentence lists
 # Fields that stay when a menu replaces their part, so that a change of one is a change of its own.
@@ -60,8 +61,8 @@ class Relation(NamedTuple):
 
 
 def data(e: Experiment) -> str:
-    """Which data an experiment learns from. A withheld column is no other data: what it costs is worth comparing."""
-    return e.task.model_dump_json(exclude={"withhold"})
+    """Which data an experiment learns from. A withheld column or another loss is worth comparing."""
+    return e.task.model_dump_json(exclude={"withhold", "objective", "made_by"})
 
 
 def nearest(others: Mapping[int, Relation], own: int) -> int | None:
@@ -162,11 +163,16 @@ def _change(former: Experiment, e: Experiment, path: str) -> Change:
     before, after = _briefs(*(shown_at(each, path, value_at(each, path)) for each in (former, e)))
     if path == "schedule.clients":   # without a list, every client participates
         before, after = (translate("All clients") if text == _brief(None) else text for text in (before, after))
+    if slot_of(path) == "task" and dict(former.task).get("objective") != dict(e.task).get("objective"):
+        name = translate("The loss or a metric")
+        return Change("task.objective", translate("{name} was changed", name=name), translate("Loss, edited"))
     if is_supplied(value) and before == after:
         return Change(path, translate("{name} was changed", name=after), translate("{name}, edited", name=after))
     label = translate(CONTROLS[path][0]) if path in CONTROLS else field_texts.label(holder, field)
     if path == "schedule.sampler" and (share := _new_participation(former, e)):
         name = share
+    elif path == menus[1]["epsilon"].path:
+        name = value_text("epsilon", menus[1]["epsilon"])
     elif isinstance(value, Part) or _are_parts(value):
         name = " + ".join(map(field_texts.title, value if isinstance(value, tuple) else [value]))
     else:

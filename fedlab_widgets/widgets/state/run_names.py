@@ -31,11 +31,14 @@ def names_for(run: RunEntry, origin: RunEntry | None, reference: RunEntry | None
         return [name]
     if origin is None or reference is None:
         return [*run_names([e]), elided(without_folders(field_texts.title(e.task)), LONGEST)]
-    latest, every = _change_names(reference, e), _change_names(origin, e)
+    latest, every = changes(reference.experiment, e), changes(origin.experiment, e)
     if not (latest and every):  # a repetition, which is numbered
         twin = origin if latest else reference
         return [twin.label] if twin.experiment.name == e.name else [*run_names([e]), twin.label]
-    return [_listed(sorted(every, key=lambda name: name not in latest))]
+    # A change back to the origin's value goes unnamed. One within an entry, such as DP-SGD's ε, is only in `latest`.
+    undone = {each.key for each in changes(origin.experiment, reference.experiment)} - {each.key for each in every}
+    named = [*(each for each in latest if each.key not in undone), *every]
+    return [_listed([*dict.fromkeys(without_folders(each.name) for each in named)])]
 
 
 def branch_name(before: Experiment, after: Experiment, round: int) -> str:
@@ -62,10 +65,6 @@ def _branch_name(e: Experiment, events: Sequence[Event]) -> str:
     if not (points := branchings(events)):
         return ""
     return branch_name(experiment_in(points[-1].round, e, events), e, points[-1].round)
-
-
-def _change_names(other: RunEntry, e: Experiment) -> list[str]:
-    return [without_folders(change.name) for change in changes(other.experiment, e)]
 
 
 def _listed(names: Sequence[str]) -> str:

@@ -80,7 +80,7 @@ def test_test_images_are_never_trained_on(tmp_path, seed):
     (["train/cat", "train/dog", "test/cat", "test/Unlabeled"], ("cat", "dog"), (), 6, "'Unlabeled' is not a class"),
     (["train/cat", "train/dog", "test"], ("cat", "dog"), (), 2, "No labelled test images"),
     (["train/big cat", "train/dog", "test/Big_Cat", "test/dog"], ("Big_Cat", "dog"), (), 12, "read as one class"),
-    (["train/cat", "train/dog", "test/cat", "test/fox"], ("cat", "dog", "fox"), (), 12, "labels that the training data lack"),
+    (["train/cat", "train/dog", "test/cat", "test/fox"], ("cat", "dog", "fox"), (), 12, "training data lack"),
     (["north/a", "north/b", "south/A", "south/b"], ("A", "a", "b"), ("north", "south"), 5, ""),
     (["bus", "train", "truck"], ("bus", "train", "truck"), (), 4, ""),
     (["train/train", "train/bus", "test/train"], ("bus", "train"), (), 6, ""),

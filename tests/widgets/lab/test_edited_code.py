@@ -176,3 +176,18 @@ def test_a_run_whose_model_is_lost_gets_no_curves(lab):
     with pytest.raises(fl.BadInput, match="Net"):
         curves.repeat(lab._state, {"former": lab.experiment, "present": BASE})
     assert lab._state.history.variations == ()
+
+
+def test_a_run_with_other_class_weights_is_compared_and_its_code_says_so(cell, lab):
+    code = ("mine = fl.from_arrays(torch.eye(40), torch.arange(40) % 2, "
+            "loss=nn.CrossEntropyLoss(weight=torch.tensor([1.0, {}])))")
+    for weight in (4.0, 1.0):
+        lab.experiment = BASE.changed(task=cell(code.format(weight)))
+        started(lab)
+    state = lab._state
+    first, second = state.history.runs
+    assert state.history.reference(second) is first
+    assert state.history.relation(first, second).keys == ("task.objective",)
+    shown = state.code()
+    state.select(first)
+    assert state.code().partition("\n")[2] == shown

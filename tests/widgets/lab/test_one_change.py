@@ -100,6 +100,14 @@ def test_a_run_keeps_its_name_and_colour_everywhere(screen, tmp_path):
 
 
 @pytest.mark.slow
+def test_a_name_begins_with_the_latest_change_even_within_an_entry(screen):
+    s = screen(DIGITS.changed(rounds=1))
+    for choices in ({}, {"privatise": "private_sgd"}, {"epsilon": 1}, {"epsilon": 8}):
+        s.set(**choices), s.start()
+    assert chips(s.lab) == ["FedAvg", "DP-SGD", "ε 1, DP-SGD", "ε 8, DP-SGD"]
+
+
+@pytest.mark.slow
 def test_a_pin_outlasts_runs_and_opening_a_run_writes_nothing(screen, tmp_path):
     s = screen(DIGITS)
     s.start(), s.set(aggregate="median"), s.start(), s.set(partition="dirichlet"), s.start()

@@ -6,6 +6,7 @@ import random
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.spec.part import parts_in
 from fedlab_widgets.widgets.state.settings.conflicts import Conflicts
 from fedlab_widgets.widgets.state.settings.first_screen import choose, set_role
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
@@ -61,7 +62,7 @@ def test_a_method_replaces_only_the_entry_that_it_defines():
     settings = chosen(DIGITS, ("aggregate", "median"), ("encode", "top_k"), ("method", "krum"))
     assert (settings.experiment.aggregate.name, settings.experiment.encode) == ("krum", fl.TopK())
     choose(settings, "method", "fedavg")
-    assert settings.experiment == DIGITS.changed(encode=fl.TopK())
+    assert settings.experiment == DIGITS.changed(encode=fl.TopK(), aggregate=fl.Median())
 
 
 def test_excluded_clients_stay_few_and_leave_with_their_dataset():
@@ -111,14 +112,28 @@ def test_a_number_is_no_side_effect_of_itself(path, value):
 
 
 @pytest.mark.parametrize("method", ["dp-sgd-local", "dp-fedavg"])
+@pytest.mark.parametrize("mechanism", ["private_sgd", "gaussian"])
+@pytest.mark.parametrize("epsilon", [0.5, 3])
 @pytest.mark.parametrize("is_chosen", [True, False])
-def test_a_private_method_keeps_the_users_epsilon_and_their_privacy_returns(method, is_chosen):
-    private = DIGITS.changed(local=fl.SGD().private(epsilon=0.5))
-    settings = chosen(DIGITS, ("epsilon", 0.5)) if is_chosen else Settings(private)
+def test_a_private_method_replaces_the_users_mechanism_until_it_leaves(method, mechanism, epsilon, is_chosen):
+    settings = chosen(DIGITS, ("privatise", mechanism), ("epsilon", epsilon))
     before = settings.experiment
+    settings = settings if is_chosen else Settings(before)
     choose(settings, "method", method)
     e = settings.experiment
-    assert (e.name, (e.privatise or e.local).epsilon) == (method, 0.5)
+    assert e.name == method and [part.epsilon for part in parts_in(e) if part.protected_unit] == [epsilon]
+    without = settings.copy()
+    choose(without, "privatise", "")
+    assert not without.experiment.is_private
+    choose(settings, "method", "fedavg")
+    assert settings.experiment == before
+
+
+def test_the_menus_that_a_method_has_set_return_to_the_users_entries():
+    settings = chosen(fl.Experiment(), ("privatise", "private_sgd"), ("fairness", "reweigh"), ("aggregate", "median"))
+    before = settings.experiment
+    choose(settings, "method", "dp-fedavg")
+    assert not settings.problem and not settings.experiment.local.protected_unit
     choose(settings, "method", "fedavg")
     assert settings.experiment == before
 
@@ -130,13 +145,12 @@ def test_a_method_announces_that_it_replaces_the_users_learning_rate():
 
 @pytest.mark.slow
 def test_a_way_out_for_a_method_does_not_make_its_parts_the_users_choices():
-    settings = chosen(fl.Experiment(aggregate=fl.Median()), ("fairness", "reweigh"), ("epsilon", 1))
-    before = settings.experiment
-    choose(settings, "method", "dp-fedavg")
-    settings.resolve(Conflicts(settings).find().ways_out[0][1])
-    assert (settings.experiment.privatise.epsilon, settings.experiment.fairness) == (1, ())
+    settings = chosen(fl.Experiment(encode=fl.TopK()), ("privatise", "gaussian"))
+    choose(settings, "method", "krum")
+    settings.resolve(next(e for _, e in Conflicts(settings).find().ways_out if e.name == "krum"))
+    assert settings.experiment.aggregate.name == "krum" and not settings.experiment.is_private
     choose(settings, "method", "fedavg")
-    assert settings.experiment == before.changed(fairness=())
+    assert settings.experiment == fl.Experiment(encode=fl.TopK())
 
 
 def test_a_number_that_returns_to_its_automatic_value_is_automatic_again():

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from ....core.errors import BadInput
 from ....core.language import translate
-from ....experiments.paths import within
+from ....experiments.paths import value_at, within
 from ..settings.client_roles import client_count
 from ..settings.featured import featured
 from ..settings.main_controls import AXES, CONTROLS, USUAL_NUMBERS, Control
@@ -38,7 +38,7 @@ def proposed_axis(settings: Settings, name: str) -> Axis:
     if not path or e.task.at_sites or any(within(path, fixed) for fixed in settings.fixed):
         raise BadInput(f"control = {name!r:.60} cannot be varied with these settings; choose another")
     if key not in AXES:
-        return Axis(key, number_label(e, key), {}).with_values(_spread(stops_of(e, key, e)))
+        return Axis(key, number_label(e, key), {}).with_values(_through(value_at(e, key), _spread(stops_of(e, key, e))))
     axis, control = Axis(key, labels[key], {}), shown[key]
     if control.kind == "menu":
         entries = {label: value for value, label, _ in menus(settings.supplied)[key]}
@@ -57,6 +57,14 @@ def _numbers(settings: Settings, key: str, control: Control) -> Sequence[float]:
     if key == "clients" and preview:
         return [n for n in numbers if n <= max(preview.rows / FEWEST_SAMPLES, numbers[1])]
     return numbers
+
+
+def _through(present: float | None, values: Sequence[float]) -> list[float]:
+    """The values with the present one in place of the nearest, so that the curve passes through the user's run."""
+    if present is None:
+        return [*values]
+    nearest = min(values, key=lambda value: abs(value - present))
+    return [present if value == nearest else value for value in values]
 
 
 def _spread(stops: Sequence[float]) -> list[float]:

@@ -33,12 +33,20 @@ class Choice:
         key: That of the control, or the path.
         is_edit: Whether the key is a path. A control's value brings the settings that it needs; an edit is literal.
         owner: For an edit, the class of the part whose field it set.
+        is_covered: Whether a later method has set the same menu. The choice then applies before the method, and shows
+            again when that leaves.
     """
 
     key: str
     value: Any
     is_edit: bool = False
     owner: type[Part] | None = None
+    is_covered: bool = False
+
+    @property
+    def stage(self) -> str:
+        """When a control's choice applies; see `STAGES`."""
+        return f"covered {self.key}" if self.is_covered else self.key
 
     @property
     def path(self) -> str:

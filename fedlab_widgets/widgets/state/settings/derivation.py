@@ -6,7 +6,7 @@ came with a choice is gone as soon as the experiment is derived without it.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, NamedTuple
@@ -22,6 +22,7 @@ from .main_controls import controls
 from .trial import Changes, slot_of, tried
 
 SETTING_PARTS, SETTING_FIELDS, METHOD_PARTS, FIELDS = "setting parts", "setting fields", "method parts", "fields"
+BESIDE_METHOD = ("aggregate", "fairness", "encode", "privatise")  # the menus that a method may set
 # The keys of controls, and between them the four kinds of edits.
 STAGES = (
     "task",
@@ -29,12 +30,10 @@ STAGES = (
     "partition",
     "clients",
     SETTING_FIELDS,
+    *(Choice(key, None, is_covered=True).stage for key in BESIDE_METHOD),
     "method",
     METHOD_PARTS,
-    "aggregate",
-    "fairness",
-    "encode",
-    "privatise",
+    *BESIDE_METHOD,
     "excluded",
     "participation",
     "attack",
@@ -99,7 +98,7 @@ class Choices:
         base = self.experiment if are_edits else others.experiment
         wanted = _applied(base, new, self.fixed)
         if not wanted.refusal:
-            kept = [each for each in others.made if not _is_overruled(each, new, base, wanted.experiment)]
+            kept = [*_remaining(others.made, new, base, wanted.experiment)]
             result = others._with([*kept, *wanted.applied])
             found = result.derivation
             is_alike = (
@@ -135,6 +134,16 @@ def _not_superseded(earlier: Sequence[Choice], later: Sequence[Choice]) -> list[
     return [old for old in earlier if not any(new.supersedes(old) for new in later)]
 
 
+def _remaining(old: Sequence[Choice], new: Sequence[Choice], before: Experiment, after: Experiment) -> Iterator[Choice]:
+    """The older choices that are not overruled. A method only covers those of other menus."""
+    has_method = any(each.key == "method" for each in new)
+    for choice in old:
+        if not _is_overruled(choice, new, before, after):
+            yield choice
+        elif has_method and not choice.is_edit and choice.key in BESIDE_METHOD:
+            yield replace(choice, is_covered=True)
+
+
 def _is_overruled(old: Choice, new: Sequence[Choice], before: Experiment, after: Experiment) -> bool:
     """Whether new choices have changed what an older one set, so that it would undo them in its later stage."""
     if _last_stage(old) < min(map(_last_stage, new)):
@@ -146,7 +155,7 @@ def _is_overruled(old: Choice, new: Sequence[Choice], before: Experiment, after:
 
 def _last_stage(choice: Choice) -> int:
     if not choice.is_edit:
-        return STAGES.index(choice.key)
+        return STAGES.index(choice.stage)
     if not choice.replaces_part:
         return STAGES.index(FIELDS)
     return STAGES.index(SETTING_PARTS if choice.key in ("task", "partition") else METHOD_PARTS)
@@ -214,7 +223,7 @@ def _stage(
     elif stage == FIELDS:
         edits = [each for each in fields if each.applies_to(e)]
     else:
-        choice = next((each for each in choices if not each.is_edit and each.key == stage), None)
+        choice = next((each for each in choices if not each.is_edit and each.stage == stage), None)
         if choice is None:
             return [], {}
         from .menu_changes import changes_for  # imports all parts and recipes

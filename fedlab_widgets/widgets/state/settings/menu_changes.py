@@ -12,6 +12,7 @@ from ....experiments.experiment import Experiment
 from ....experiments.methods.swap import METHOD
 from ....experiments.paths import value_at
 from ....experiments.privacy_choice import budget_of, with_dp_sgd, without_dp_sgd
+from ....experiments.recipes import BOOK
 from ....experiments.remedies import remedies, taken_out
 from ....parts.local.base import Local
 from ....parts.schedule.samplers import Fixed, InTurn, Poisson
@@ -21,7 +22,7 @@ from .choices import Choice
 from .dataset_changes import dataset_changes
 from .main_controls import clients_path, controls, privacy_part, sampling
 from .menu_entries import entry_of, place_of
-from .method_changes import method_changes
+from .method_changes import is_scenario, kept_budget, method_changes
 from .shared_numbers import chosen_part, kept_numbers
 from .trial import DATA, USUAL, Changes, beside, tried
 
@@ -37,7 +38,7 @@ def changes_for(choice: Choice, e: Experiment, fixed: Mapping[str, Any]) -> Chan
         case "clients":
             return _clients(e, value)
         case "method":
-            return method_changes(e, value)
+            return _method(e, value, fixed)
         case "privatise":
             return _privacy(e, value[0], value[1], fixed)
         case "participation":
@@ -51,6 +52,18 @@ def changes_for(choice: Choice, e: Experiment, fixed: Mapping[str, Any]) -> Chan
         case "attackers":
             return client_roles.corruption(e, value)
     return _entry(e, choice.key, value, fixed)
+
+
+def _method(e: Experiment, entry: str, fixed: Mapping[str, Any]) -> Changes:
+    """A private method replaces the user's mechanism, even if that stands in another slot, and takes over its ε."""
+    changes = method_changes(e, entry)
+    own = privacy_part(BOOK[entry].experiment) if entry in BOOK else ("", None)
+    at, mechanism = privacy_part(e)
+    if own[1] and mechanism and own[0] != at and not is_scenario(entry):
+        removal = _removal(e, "privatise")
+        if bare := tried(e, removal, fixed)[0]:
+            changes = removal | method_changes(bare, entry)
+    return changes if is_scenario(entry) else changes | kept_budget(e, changes)
 
 
 def _partition(e: Experiment, entry: str | Part, fixed: Mapping[str, Any]) -> Changes:

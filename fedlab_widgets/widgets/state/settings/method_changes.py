@@ -42,14 +42,13 @@ def method_changes(e: Experiment, name: str) -> Changes:
     if name in BOOK and is_scenario(name) or isinstance(changes[METHOD], str):
         return changes
     taken = {*changes[METHOD].parts, *map(slot_of, changes)}
-    changes = {slot: part for slot, part in _other_menus(e).items() if slot not in taken} | changes
-    return changes | _kept_budget(e, changes)
+    return {slot: part for slot, part in _other_menus(e).items() if slot not in taken} | changes
 
 
-def _kept_budget(e: Experiment, changes: Changes) -> Changes:
+def kept_budget(e: Experiment, changes: Changes) -> Changes:
     """A private method takes over the user's ε, as an entry of the Privacy menu does."""
     budget = target_epsilon(e)
-    if budget is None or is_method(e.name) and budget == target_epsilon(BOOK[e.name].experiment):
+    if not changes or budget is None or is_method(e.name) and budget == target_epsilon(BOOK[e.name].experiment):
         return {}
     new = unchecked(e, changes)
     if new is None or target_epsilon(new) in (None, budget):

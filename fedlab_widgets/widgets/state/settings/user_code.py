@@ -12,6 +12,7 @@ from ....core.user_code.user_function import UserFunction
 from ....core.user_code.user_objects import UserObject, known, outdated_code
 from ....experiments.experiment import Experiment
 from ....experiments.supplied import settings_of
+from ....parts.task.base import Task
 
 CODE_SLOTS = ("net", "local", "aggregate")
 OWN = "local = "   # in the Method menu, before the name of a user's class; no recipe's name has this form
@@ -50,10 +51,15 @@ def _with_settings(new: UserObject, old: UserObject) -> UserObject:
     return new.model_copy(update={name: value for name, value in settings_of(old).items() if name in names})
 
 
-def outdated_names(e: Experiment) -> list[str]:
-    """The names of the user's objects in an experiment that now stand for other code, or are not defined."""
+def outdated_names(e: Experiment, given_task: Task | None = None) -> list[str]:
+    """The names of the user's objects in an experiment that now stand for other code, or are not defined.
+
+    A task has no name to look up, so it is compared with the one that the user has given last.
+    """
     def is_outdated(part: UserObject) -> bool:
         return not part.available or bool(outdated(part.value)) or code_fingerprint(part.value) != part.code_sha256
 
-    return [part.title for part in parts_in(e)
-            if isinstance(part, UserObject) and part.slot in CODE_SLOTS and is_outdated(part)]
+    objects = [part for part in parts_in(e) if isinstance(part, UserObject)]
+    names = [part.title for part in objects if part.slot in CODE_SLOTS and is_outdated(part)]
+    has_own_task = any(part.slot == "task" for part in objects)
+    return [*names, "task"] if has_own_task and given_task not in (None, e.task) else names
