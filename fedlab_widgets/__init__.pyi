@@ -393,8 +393,8 @@ from .parts.server.base import Server as Server
 from .parts.server.extrapolation import Extrapolation as Extrapolation
 from .parts.server.momentum import Momentum as Momentum
 from .parts.server.weight_averaging import WeightAveraging as WeightAveraging
-from .parts.task.arrays import Arrays as Arrays
 from .parts.task.array_reader import from_arrays as from_arrays
+from .parts.task.arrays import Arrays as Arrays
 from .parts.task.base import Classification as Classification
 from .parts.task.base import Task as Task
 from .parts.task.benchmarks.acs_income import AcsIncome as AcsIncome

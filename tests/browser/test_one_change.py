@@ -24,7 +24,7 @@ SIX = [({}, "FedAvg", None), ({"Partition": "Dirichlet"}, "Dirichlet", "FedAvg")
        ({"Fairness": "Reweighing"}, "Reweighing, Dirichlet", "Dirichlet"),
        ({"Fairness": "None", "Privacy": "DP-SGD"}, "DP-SGD, Dirichlet", "Dirichlet"),
        ({"Privacy": "None", "Attack": "Sign flipping"}, "Sign flipping, Dirichlet", "Dirichlet"),
-       ({"Aggregator": "Median"}, "Median, Sign flipping, Dirichlet", "Sign flipping, Dirichlet")]
+       ({"Aggregator": "Median"}, "Median, Dirichlet, Sign flipping", "Sign flipping, Dirichlet")]
 # The numbers of visible controls, and of words outside the sentence beneath the stage.
 FULLNESS = """lab => {
   const isVisible = (node) => node.checkVisibility({ visibilityProperty: true })

@@ -56,25 +56,28 @@ class Features:
     @property
     def missing(self) -> int:
         """The number of samples that have yet to pass through the backbone."""
-        blocks = self._layout().items()
-        return sum(len(rows) for name, rows in blocks if name not in _BLOCKS and not cache.path_of(name).is_file())
+        disk = self._disk()
+        return sum(disk.count_missing(self._digests(rows)) for rows in self._unknown_blocks().values())
 
     def blocks(self, device: torch.device) -> dict[str, Tensor]:
         """All features, from memory, from the cache, or else from the backbone on a device."""
         raw = _inputs(self)
         if not self.backbone.digest:
             _download(self.backbone.path, raw)
-        layout = self._layout()
-        found = {name: block for name in layout if (block := _known(name)) is not None}
-        missing = {name: rows for name, rows in layout.items() if name not in found}
+        layout, disk = self._layout(), self._disk()
+        found = {name: block for name in layout if (block := _BLOCKS.get(name)) is not None}
+        missing = [rows for rows in self._unknown_blocks().values() if disk.count_missing(self._digests(rows))]
         if all(kept.keys() != layout.keys() for kept in [*_RECENT]):
             _RECENT.append(found)  # already now, so that a stopped pass is not lost
-        forward = _Pass(self.backbone, raw, device, sum(len(raw.batches(rows)) for rows in missing.values()))
+        forward = _Pass(self.backbone, raw, device, sum(len(raw.batches(rows)) for rows in missing))
+        is_written = self.task.caches_features
         try:
             for name, rows in layout.items():
-                compute = partial(forward.block, rows) if name in missing else partial(found.__getitem__, name)
-                is_written = self.task.caches_features and (name in missing or not cache.path_of(name).is_file())
-                found[name] = _BLOCKS[name] = cache.store(name, compute) if is_written else compute()
+                if name not in found:
+                    found[name] = disk.features(self._digests(rows), partial(forward.part_of_block, rows), is_written)
+                    _BLOCKS[name] = found[name]
+                elif is_written and not cache.path_of(name).is_file() and disk.count_missing(self._digests(rows)):
+                    disk.features(self._digests(rows), found[name].__getitem__, is_written)
         finally:
             forward.close()
         return found
@@ -101,6 +104,18 @@ class Features:
 
     def _layout(self) -> dict[str, np.ndarray]:
         return _layout(self, self.backbone.digest)
+
+    def _unknown_blocks(self) -> dict[str, np.ndarray]:
+        """Those that are neither in memory nor on disk as a whole."""
+        layout = self._layout().items()
+        return {name: rows for name, rows in layout if name not in _BLOCKS and not cache.path_of(name).is_file()}
+
+    def _digests(self, rows: np.ndarray) -> list[bytes]:
+        digests = _inputs(self).digests
+        return [digests[i] for i in rows]
+
+    def _disk(self) -> cache.SampleCache:
+        return cache.SampleCache(f"{self.backbone.digest} {_inputs(self).kind}")
 
 
 def ready_features(e: Experiment, device: torch.device, compute: bool) -> Features:
@@ -131,11 +146,6 @@ def _layout(features: Features, backbone_digest: str) -> dict[str, np.ndarray]:
     return cache.blocks_of(f"{backbone_digest} {raw.kind}", raw.digests, is_text=raw.kind in ("texts", "tokens"))
 
 
-def _known(name: str) -> Tensor | None:
-    block = _BLOCKS.get(name)
-    return cache.stored(name) if block is None else block
-
-
 def _download(path: str, raw: RawInputs) -> None:
     if (count := backbone_files.download_bytes(path)) and not is_watched():  # the lab has stated it already
         print(f"Downloading {path} ({size(count)}) from Hugging Face", file=sys.stderr)
@@ -164,6 +174,9 @@ class _Pass:
         if not torch.allclose(first, second, rtol=1e-3, atol=1e-5):
             raise BadInput("net: the backbone is random even in eval mode; pass training=self.training to its dropout")
         return backbone
+
+    def part_of_block(self, rows: np.ndarray, positions: np.ndarray) -> Tensor:
+        return self.block(rows[positions])
 
     def block(self, rows: np.ndarray) -> Tensor:
         batches = self._raw.batches(rows)

@@ -183,6 +183,7 @@ class HuggingFace(Net):
     """
 
     label = "Hugging Face model"
+    _hub_fields = ("path",)
     needs_rows = True
     pretrained: ClassVar[bool] = True
     takes_adapters = True

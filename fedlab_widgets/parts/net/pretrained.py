@@ -16,7 +16,7 @@ from ...core.spec.part import OMIT_DEFAULT, part, parts_in
 from ...core.spec.problem import Problem
 from ...readers.features import IMAGE_BACKBONE, backbone_files, raw_inputs
 from ...readers.features.raw_inputs import RawInputs
-from ...readers.features.saved_backbone import SavedBackbone
+from ...readers.features.saved_backbone import MEAN, SavedBackbone
 from ...readers.text.token_source import token_source
 from ...readers.text.tokenizer import portable_name, reading, tokenizer_of
 from ..task.language import is_tokenised
@@ -43,8 +43,8 @@ class Pretrained(Net):
     gets the task's inputs, or what `transform` makes of each original PIL image.
 
     The features [B, D] are computed once, in eval mode and float32, and cached. They are an image's pooled output, or
-    the mean over a text's tokens. The head maps them to outputs [B, K]. Only the head is trained, transmitted and
-    returned by `run.model()`; `run.predict` and exports include the backbone.
+    a text's tokens, pooled as the model declares or else averaged. The head maps them to outputs [B, K]. Only the head
+    is trained, transmitted and returned by `run.model()`; `run.predict` and exports include the backbone.
 
     Raises BadInput for a model that cannot be found or cannot read the samples, for random augmentation, and with parts
     that change or reconstruct the inputs. Source: textbook (linear probing).
@@ -52,6 +52,8 @@ class Pretrained(Net):
 
     label = "Pretrained backbone"
     pretrained: ClassVar[bool] = True
+    _hub_fields = ("path",)
+    earlier_defaults: ClassVar[dict[str, Any]] = {"declared_pooling": False}
 
     path: str = Field(
         "",
@@ -71,6 +73,11 @@ class Pretrained(Net):
     )
     module: OwnBackbone | None = Field(
         None, title="own backbone", json_schema_extra=OMIT_DEFAULT, description="your own backbone, in place of a path"
+    )
+
+    declared_pooling: bool = Field(
+        True,
+        description="pool a text's tokens as the model's files declare; earlier versions always took their mean",
     )
 
     def __init__(
@@ -119,7 +126,15 @@ class Pretrained(Net):
     @property
     def digest(self) -> str:
         """Identifies the weights and the preprocessing; "" until they are downloaded."""
-        return self.module.sha256 if self.module else backbone_files.digest(self.path)
+        if self.module:
+            return self.module.sha256
+        digest = backbone_files.digest(self.path)
+        return digest if not digest or self.pooling == MEAN else f"{digest} {' '.join(self.pooling)}"
+
+    @property
+    def pooling(self) -> tuple[str, ...]:
+        """How a named model's tokens become a text's features."""
+        return backbone_files.declared_pooling(self.path) if self.path and self.declared_pooling else MEAN
 
     @property
     def reads_originals(self) -> bool:
@@ -171,7 +186,7 @@ class Pretrained(Net):
             return self.module.snapshot(self.module.value)
         folder = backbone_files.complete_folder(self.path, reads_images)
         with reading("net.path", self.path, "model"):
-            return SavedBackbone(folder, reads_images)
+            return SavedBackbone(folder, reads_images, pooling=self.pooling)
 
     def misfits(self, e: Experiment) -> Iterator[str]:
         for other in parts_in(e):

@@ -92,5 +92,5 @@ def _fingerprint(rows: dict[str, np.ndarray], names: Mapping[str, tuple[str, ...
     for name, values in sorted(rows.items()):
         if name != TEST_CLIENT:
             digest.update(f"{name}{values.shape}".encode())
-            digest.update(values.reshape(-1))
+            digest.update(values.reshape(-1).data)
     return digest.hexdigest()

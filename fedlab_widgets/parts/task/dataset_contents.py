@@ -29,6 +29,7 @@ from ...readers.held_out_clients import client_codes, named_sets
 from ...readers.samples.leaks import has_windows, leak_note
 from ...readers.samples.sample_keys import with_keys
 from ...readers.samples.sample_table import SampleTable, declared_order
+from ...readers.samples.splitting import cut_within_classes
 from ...readers.torch_data.dataset_reader import Reader, is_dataset, is_hugging_face
 from ...readers.torch_data.dataset_source import DatasetSource
 from ...readers.torch_data.sample_origins import origins
@@ -61,6 +62,8 @@ class Request:
     unlabelled: Any = None
     validation: Any = None
     validation_group: Any = None
+    draws_samples: bool = True   # whether a test or validation set is split off the training data
+    follows_blocks: bool = True   # as in `Splitting`
     labelled: tuple[np.ndarray, ...] = ()   # for each of the `readers`, the mask of the samples that it keeps
     as_earlier: Callable[[], Any] | None = None   # makes the task of versions that took splits for clients
 
@@ -155,6 +158,7 @@ class Contents:
         self._find_targets()
         self._find_groups(train)
         self._find_clients(clients)
+        self.is_cut_within_classes = self._follow_blocks()
         for setting in ("batch_size", "drop_last"):
             values = Counter(getattr(reader, setting) for reader in train)
             self.fields[setting] = values.most_common(1)[0][0]
@@ -172,7 +176,24 @@ class Contents:
     def _split_keys(self, train: list[Reader]) -> dict[str, np.ndarray]:
         by = [given if given is None or isinstance(given, bool) else self._values(name, train) for name, given in (
             ("split_by_time", self.request.split_by_time), ("split_by_id", self.request.split_by_id))]
-        return with_keys(SampleTable(self.origin[:len(self.positions)].numpy()), by[0], by[1]).keys
+        samples = SampleTable(self.origin[:len(self.positions)].numpy())
+        samples = with_keys(samples, by[0], by[1], as_earlier=by[1] is True)   # as stored runs have numbered the copies
+        self.notes += samples.notes
+        return samples.keys
+
+    def _follow_blocks(self) -> bool:
+        """Let the times run within the classes, if these come in blocks. Returns whether they do."""
+        request = self.request
+        if "times" not in self.keys or self.kind != "classification" or request.test is not None:
+            return False
+        samples = SampleTable(self.positions, self.y[:len(self.positions)].numpy(), time=self.keys["times"].numpy())
+        client = np.zeros(len(samples), int) if self.client is None else self.client.numpy()
+        is_test = self.test_mask(splits.TEST_SHARE).numpy()
+        if not request.follows_blocks or (recut := cut_within_classes(samples, client, is_test)) is None:
+            return False
+        self.keys["times"] = torch.from_numpy(recut.keys["times"])
+        self.notes += recut.notes
+        return True
 
     def _set_unlabelled_apart(self, train: list[Reader]) -> None:
         """Scan the labelled samples alone, and keep the first scan's source to read the others."""
@@ -387,7 +408,8 @@ class Contents:
             if both := int((origin < trained).sum()):
                 self.notes.append(splits.overlap_note(both, len(origin), argument))
         self.fields["disjoint_test"] = not len(tested) and len(own.unique()) < trained
-        if not self.keys and self.request.split_by_time is None and self.source.sample_shape:
+        is_open = self.request.draws_samples and not self.keys and self.request.split_by_time is None
+        if is_open and self.source.sample_shape:
             with seeded(0):
                 first: list[Any] = [self.source.read(rows)[0] for rows in self.source.batches(np.arange(trained)[:18])]
             if has_windows(array_fields.as_array(torch.cat(first).unsqueeze(-1).flatten(1).float()).T):

@@ -223,7 +223,7 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
     settings = Datasets(title=name, validation=validation, test_share=splits.share_of(test), stratified=True)
     request = Request(data, None if splits.is_share(test) else test, options, classes, inputs, target, group,
                       test_group, client, collate_fn, split_by_time, split_by_id, unlabelled, validation_set,
-                      validation_group)
+                      validation_group, draws_samples=bool(validation or splits.is_share(test) and settings.test_share))
     notes: list[str] = []
     if isinstance(data, Mapping) and test is None and (found := splits.divide({key: str(key) for key in data})).test:
         earlier = partial(_task, request, settings, splits.TEST_SHARE, favourable, scale_targets)
@@ -234,6 +234,9 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
 def _task(request: Request, settings: Datasets, test: Any, favourable: Any, scale_targets: bool | None,
           notes: Sequence[str] = ()) -> Datasets:
     contents, options = Contents(request), request.options
+    if contents.is_cut_within_classes and request.as_earlier is None:
+        earlier = partial(_task, replace(request, follows_blocks=False), settings, test, favourable, scale_targets)
+        contents.request = replace(contents.request, as_earlier=earlier)
     marks, doubts = splits.marked(contents.client_names, test if request.test is None else request.test)
     if marks:
         raise BadInput(f"client has the value {marks[0]!r}, which names a split. Pass these samples as test=, or set "

@@ -17,7 +17,6 @@ from ...core.errors import BadInput
 from ...core.identifiers import alike
 from ...core.spec.keywords import keyword_hints
 from ...readers import splits
-from ...readers.held_out_clients import client_codes
 from ...readers.images import image_sources
 from ...readers.images.image_parquet import has_images
 from ...readers.images.photos import DIGESTS, Photo
@@ -138,7 +137,7 @@ def from_folder(
         reading = replace(reading, client=None, rows=rows.rows)
     objective.kind = rows.kind if rows and rows.labels else objective.kind or "classification"
     folders = {key: None if rows and splits.is_mask(given[key]) else given[key] for key in SPLITS}
-    found, validation_set = image_sources.with_test_set(folder, reading, **folders), None
+    found, validation_set = image_sources.with_test_set(folder, reading, folders["test"], folders["validation"]), None
     if not splits.is_share(folders["validation"]):
         found, validation_set = image_sources.held_out("validation", validation, found, reading)
         validation_set = _labelled(validation_set, rows, unlabelled)
@@ -240,6 +239,7 @@ def _check_count(found: Pictures, rows: PhotoRows | None, folder: Path) -> None:
 def _table(found: Pictures, rows: PhotoRows | None) -> SampleTable:
     """What the folders and files say about each image, and then what its row says."""
     table = SampleTable(found.x, is_test=found.test, classes=found.classes)
+    table = replace(table, has_separate_test_set=found.test_client is not None)
     if any(found.label):
         table = replace(
             table, target=np.array(found.label, dtype=object), order={"target": in_folder_order(found.label)}
@@ -274,10 +274,7 @@ def _made(found: Pictures, validation_set: Pictures | None, rows: PhotoRows | No
     names_own_clients = found.test_client is None or rows is not None and rows.names_clients
     stored_clients = table.client if names_own_clients else found.client
     stored = partial(as_stored, has_groups=table.group is not None, clients=stored_clients)
-    made = table_task(table, replace(arguments.splitting_with(**changes), as_stored=stored))
-    if not names_own_clients and "client" in made.names:
-        made.notes.extend(client_codes(table.client_names[found.test], made.names["client"], "test")[1])
-    return made
+    return table_task(table, replace(arguments.splitting_with(**changes), as_stored=stored))
 
 
 def _keep_originals(made: TableTask, found: Pictures, validation_set: Pictures | None) -> None:

@@ -199,7 +199,7 @@ def from_file(path: Any, outcome: Any = None, **choices: Any) -> Arrays:
         >>> from_file(path, outcome="paid").labels
         ('no', 'yes')
     """
-    how = {key: choices.pop(key) for key in ("names", "encoding", "sheet") if key in choices}
+    how: dict[str, Any] = {key: choices.pop(key) for key in ("names", "encoding", "sheet") if key in choices}
     test, validation = choices.get("test"), choices.get("validation")
     joining = {"outcome": outcome} | {key: choices.pop(key) for key in ("join", "how") if key in choices}
     if client_tables.is_several(path) or joining.get("join"):
@@ -265,7 +265,7 @@ def from_table(
     def read_as(read: Callable[[], Table], by_mean: bool = True) -> str:
         test = splits.TEST_SHARE if choices.get("test") is None else choices["test"]  # no column defined the split
         if read is earlier and isinstance(test, (str, os.PathLike)):
-            test = earlier_tables.of_file(test, **reading or {}).frame
+            test = earlier_tables.of_file(Path(test), **reading or {}).frame
         then = choices if read is load else choices | {"test": test}
         return made_as(read, then, by_mean=by_mean, all_rows=None)
 

@@ -175,7 +175,7 @@ def _samples(
         client = np.array(column, dtype=object)[~gaps]
     group = None if planned.group is None else values.pop().each
     target = np.column_stack([each.each for each in values]).astype(float) if more_outcomes else values[0].each
-    index = frame.index[~gaps].to_numpy(np.int64) if frame is planned.validation_rows else None
+    index = np.array(frame.index[~gaps], np.int64) if planned.validation_rows is frame else None
     return SampleTable(x[~gaps], target if "outcome" in roles else None, group=group, index=index).of_client(client)
 
 
@@ -183,9 +183,9 @@ def _test_values(frame: pd.DataFrame, schema: dict, role: str, trained: Values) 
     """The classes or groups of a test frame, as the same objects as in training."""
     import pandas as pd
 
-    known = dict(zip(map(str, trained.different), trained.different.tolist(), strict=True))
+    known: dict[Any, Any] = dict(zip(map(str, trained.different), trained.different.tolist(), strict=True))
     whole = trained.different.dtype.kind == "i"
-    names = table_schema.role(frame, schema, role, known)
+    names = table_schema.role(frame, schema, role, known) or []
     known |= {f"{name}.": value for name, value in known.items() if f"{name}." not in known}  # as in adult.test
-    known |= {name: int(name) if whole and name.isdecimal() else name for name in set(names) - {None, *known}}
+    known |= {name: int(name) if whole and name.isdecimal() else name for name in names if name and name not in known}
     return pd.Series([known.get(name) for name in names], dtype=object)

@@ -75,25 +75,33 @@ class TextTask(Classification):
 
     @property
     def by_cross_entropy(self) -> bool:
+        if self._for_labels is not Classification:
+            return super().by_cross_entropy
         return not self.models_language and type(self).loss is TextTask.loss
 
     @property
+    def _for_labels(self) -> Any:
+        """The class whose loss applies to labelled texts."""
+        return Classification
+
+    @property
     def needs_whole_batch(self) -> bool:
-        return self.models_language   # tokens count equally, so long samples weigh more
+        return self.models_language or super().needs_whole_batch   # tokens count equally, so long samples weigh more
 
     def loss(self, outputs: Tensor, y: Tensor) -> Tensor:
         if not self.models_language:
-            return Classification.loss(self, outputs, y)
+            return self._for_labels.loss(self, outputs, y)
         return token_losses(outputs, y).sum(-1) / (y != IGNORE).sum(-1).clamp(min=1)
 
     def batch_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
         if not self.models_language:
-            return Classification.batch_loss(self, outputs, y, data)
+            return self._for_labels.batch_loss(self, outputs, y, data)
         return token_losses(main_output(outputs), y).sum() / (y != IGNORE).sum().clamp(min=1)
 
     def micro_batches(self, x: Any, y: Tensor) -> Iterable[tuple[Any, Tensor, float]]:
         """Samples of similar length, without their padding, so that memory does not grow with the batch size."""
-        if not is_tokenised(self) or not self.models_language and isinstance(x, Tensor):   # a backbone's features
+        are_features = isinstance(x, Tensor)   # of a backbone, if the texts have labels
+        if not is_tokenised(self) or not self.models_language and (are_features or self.needs_whole_batch):
             yield x, y, 1.0
             return
         counted = (y != IGNORE if self.models_language else x.value["attention_mask"].bool()).cpu()
@@ -105,12 +113,12 @@ class TextTask(Classification):
 
     def summed_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
         if not self.models_language:
-            return Classification.summed_loss(self, outputs, y, data)
+            return self._for_labels.summed_loss(self, outputs, y, data)
         return widened(token_losses(main_output(outputs), y)).sum()
 
     def check_outputs(self, outputs: Any, y: Tensor, data: Data) -> None:
         if not self.models_language:
-            Classification.check_outputs(self, outputs, y, data)
+            self._for_labels.check_outputs(self, outputs, y, data)
         elif (logits := main_output(outputs)).shape[:-1] != y.shape:
             raise BadInput(f"net returns outputs of shape {list(logits.shape)} for tokens of shape {list(y.shape)}, "
                            "but language modelling needs logits [batch, length, vocabulary]; choose net=hugging_face")
@@ -139,7 +147,8 @@ class TextTask(Classification):
     def misfits(self, e: Any) -> Iterable[str]:
         if not is_tokenised(self):
             return
-        yield from incompatibilities(e, "language" if self.models_language else "classification")
+        kind = "language" if self.models_language else dict(self).get("kind", "classification")
+        yield from incompatibilities(e, kind)
         if e.net.cached_backbone and not self.models_language:
             return
         if not runs_user_code(e.net) and all(net.name != "hugging_face" for net in (e.net, *parts_in(e.net))):

@@ -98,7 +98,7 @@ class Supervised(Classification):
     @property
     def by_cross_entropy(self) -> bool:
         loss = self.functions.loss
-        return (self.kind == "classification" and type(self).loss is Supervised.loss and not self.probabilities
+        return (self.kind == "classification" and not self._overrides_loss and not self.probabilities
                 and not self.needs_whole_batch
                 and (loss is None or type(loss) is nn.CrossEntropyLoss and not loss.label_smoothing))
 
@@ -218,7 +218,7 @@ class Supervised(Classification):
         return self._criterion(outputs, y, "none").reshape(*leading, -1).mean(-1)
 
     def batch_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
-        if type(self).loss is not Supervised.loss:
+        if self._overrides_loss:
             return super().batch_loss(outputs, y, data)
         loss = self._criterion(outputs if self._own_loss else self.prediction(outputs), y)
         return loss.mean() if loss.dim() else loss
@@ -241,6 +241,11 @@ class Supervised(Classification):
                           f"is no confusion matrix or fairness report. Set classes={prediction.shape[1]} or change "
                           "the last layer.", stacklevel=2)
         check_broadcasting(lambda values: self.batch_loss(values, y, data), outputs)
+
+    @property
+    def _overrides_loss(self) -> bool:
+        """Whether a subclass defines the loss."""
+        return type(self).loss is not Supervised.loss
 
     @property
     def _own_loss(self) -> bool:

@@ -56,11 +56,10 @@ def encode(split: Split, splitting: Splitting, options: Options, favourable: Any
     if samples.classes:
         rows["y"], names["y"] = _among(names["y"], samples.classes)[rows["y"]], samples.classes
     if "client" in rows and "test" in rows:
-        if isinstance(test := splitting.test, SampleTable):
-            rows[TEST_CLIENT], unknown = client_codes(test.client_names, names["client"], "test")
-            notes += unknown
-        else:  # within one column, a client that is only tested is no misspelling
-            rows[TEST_CLIENT] = client_codes(samples.client_names[rows["test"]], names["client"], "test")[0]
+        test = splitting.test
+        owners = test.client_names if isinstance(test, SampleTable) else samples.client_names[rows["test"]]
+        rows[TEST_CLIENT], unknown = client_codes(owners, names["client"], "test")
+        notes += unknown if samples.has_separate_test_set else []
     if len(names["y"]) == 1:
         raise BadInput(f"y contains only one class, {names['y'][0]}; a task needs at least two")
     if names["y"] and "test" in rows:

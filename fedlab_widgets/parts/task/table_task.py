@@ -10,7 +10,7 @@ import numpy as np
 
 from ...core.errors import BadInput
 from ...readers import splits
-from ...readers.samples.sample_keys import numbered_by_position, with_keys
+from ...readers.samples.sample_keys import with_keys
 from ...readers.samples.sample_table import SampleTable
 from ...readers.samples.splitting import Split, Splitting, split
 from ...readers.unlabelled import links
@@ -61,8 +61,6 @@ def table_task(table: SampleTable, arguments: Arguments) -> TableTask:
     """
     by_time, by_id = arguments.splitting.by_time, arguments.splitting.by_id
     keyed = with_keys(table, by_time, by_id)
-    if by_id is True:
-        keyed = replace(keyed, id=numbered_by_position(keyed.columns["id"]))
     made = _task(keyed, arguments)
 
     def read_as_earlier(**changes: Any) -> None:

@@ -16,6 +16,7 @@ from ...core.spec.part import OMIT_DEFAULT, part
 from ...core.user_code.file_digest import digest_of
 from ...readers.client_names import meaningful_names
 from ...readers.report import REPORTS
+from ...readers.samples.splitting import Splitting
 from ...readers.splits import TEST_SHARE
 from ...readers.text.model_folder import fingerprint
 from ...readers.text.text_corpus import Columns
@@ -23,8 +24,9 @@ from ...readers.text.text_formats import Format, text_files
 from ...readers.text.text_input import read_corpus
 from ...readers.text.text_records import Reading, records_of
 from ...readers.text.text_report import TextReport
-from ...readers.text.text_samples import Tokenised, data_of, tokenised
+from ...readers.text.text_samples import data_of, token_samples
 from .language import TextTask
+from .text_table import Tokenised, tokenised
 from .texts import CONTEXT, LONGEST
 
 
@@ -43,6 +45,7 @@ class TextFiles(TextTask):
     """
 
     label = "Your text files"
+    _hub_fields = ("tokenizer",)
     earlier_defaults: ClassVar[dict[str, Any]] = {"reader": "0.5", "stratified": False}
 
     path: str = Field("", max_length=1000, description="a folder of text files, or a JSONL, CSV or Parquet file")
@@ -116,7 +119,7 @@ class TextFiles(TextTask):
         return found
 
     def load(self) -> Data:
-        rows, names, report = self._tokenised()
+        rows, names, _, report = self._tokenised()
         labels = names.get("labels", ())
         return data_of(rows, self.tokenizer, report.warnings, labels=labels, groups=names.get("group", ("all",)),
                        client_names=meaningful_names(names.get("client", ())),
@@ -128,14 +131,16 @@ class TextFiles(TextTask):
             problem = ("task.path is empty; give a folder of text files or a JSONL file" if not self.path else
                        "task.tokenizer is empty; give the model's hub name or folder, such as distilbert/distilgpt2")
             raise BadInput(f"{problem} (in the lab: All settings, Data)")
-        tokenise = partial(tokenised, tokenizer=self.tokenizer, context=self.context, test_share=self.test_share,
-                           end_token=self.end_token, prefix="task.", stratified=self.stratified)
+        tokenise = partial(token_samples, tokenizer=self.tokenizer, context=self.context, end_token=self.end_token,
+                           prefix="task.")
         read = partial(read_corpus, self.path, self._columns, None if self.test_share else 0, self._format, "task.path")
         if self.reader == "current":
-            found = tokenise(read())
+            corpus = read()
+            tokens = tokenise(corpus)
         else:
             corpus = earlier_texts.read_files(self.path, self._columns, read)
-            found = tokenise(corpus, conversation=earlier_texts.conversation_tokens)
+            tokens = tokenise(corpus, conversation=earlier_texts.conversation_tokens)
+        found = tokenised(corpus, tokens, Splitting(self.test_share, self.validation), stratified=self.stratified)
         REPORTS[f"{self!r}{self._digest}"] = found.report
         return found
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import os
-import warnings
 from collections.abc import Iterable, Iterator, Sequence
 from numbers import Integral
 from typing import Any, Literal
 
+import numpy as np
+import torch
 from pydantic import Field
 
 from ...compat import earlier_texts
@@ -18,19 +19,26 @@ from ...core.spec.part import part
 from ...readers import splits
 from ...readers.client_names import names_for_spec
 from ...readers.report import REPORTS, warn_user
+from ...readers.samples.splitting import Splitting
 from ...readers.text.byte_texts import MAX_BYTES, as_rows
 from ...readers.text.model_folder import fingerprint
-from ...readers.text.text_corpus import Columns
+from ...readers.text.text_corpus import Columns, Corpus
 from ...readers.text.text_formats import Format
 from ...readers.text.text_input import read_corpus
-from ...readers.text.text_samples import data_of, tokenised
+from ...readers.text.text_samples import data_of, token_samples
 from ...readers.text.tokenizer import portable_name
 from . import array_fields, arrays
 from .array_reader import from_arrays
+from .array_store import kept
+from .base import Classification
 from .language import TextTask
 from .objective import Options
+from .supervised import Supervised
+from .text_table import tokenised
 
 CONTEXT, LONGEST = 256, 131_072
+FOR_LABELS = {"favourable", "scale_targets", "kind", "loss", "metrics", "higher_is_better", "output", "probabilities",
+              "positive"}
 
 
 @part
@@ -46,8 +54,9 @@ class Texts(TextTask, arrays.Arrays):
     """
 
     label = "Your texts"
+    _hub_fields = ("tokenizer",)
 
-    kind: Literal["language", "classification"] = Field(   # type: ignore[assignment]
+    kind: Literal["language", "classification", "regression", "multilabel", "other"] = Field(   # type: ignore
         "language", description="type of the targets")
     tokenizer: str = Field("", description="hub name or folder of the tokenizer")
     context: int = Field(CONTEXT, ge=1, description="the most tokens that the model reads at once")
@@ -75,75 +84,87 @@ class Texts(TextTask, arrays.Arrays):
         return fingerprint("task.tokenizer", self.tokenizer, "tokenizer")
 
     def load(self) -> Data:
-        return data_of(arrays.rows_of(self), self.tokenizer, labels=self.labels, groups=self.groups,
-                       client_names=self._client_names, favourable=self.favourable, validation=self.validation,
-                       positive=self.positive, stratified=self.stratified)
+        rows, fields = dict(arrays.rows_of(self)), self.data_fields()
+        if self.models_language:
+            fields["labels"] = ()
+        elif self.kind != "classification":
+            rows["labels"] = self.scaled(torch.from_numpy(rows["labels"])).float().numpy()
+        return data_of(rows, self.tokenizer, **fields)
+
+    @property
+    def _for_labels(self) -> type[Classification]:
+        is_plain = self.kind == "classification" and self.objective is None and not self.probabilities
+        return Classification if is_plain or self.models_language else Supervised
+
+    @property
+    def _overrides_loss(self) -> bool:
+        return type(self).loss is not TextTask.loss
 
     def phrase(self) -> str:
-        goal = ("to classify them" if not self.models_language else
-                "to predict the next token" + " of the responses" * self.conversations)
+        goal = {"language": "to predict the next token" + " of the responses" * self.conversations,
+                "classification": "to classify them"}.get(self.kind, "to predict their targets")
         return (f"the texts “{self.title}” ({self.shape[0] if self.shape else 0:,} samples of at most {self.context} "
                 f"tokens of {self.tokenizer}, SHA-256 {self.sha256[:12]}…), {goal}")
 
 
 def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep_rows: bool, test: Any,
                    validation: Any, context: int | None, encoding: str | None = None, names: Any = None,
-                   end_token: bool = False, favourable: Any = None, metrics: Any = None, positive: Any = None,
-                   **unknown: Any) -> Texts:
+                   end_token: bool = False, favourable: Any = None, scale_targets: bool | None = None,
+                   **for_labels: Any) -> Texts:
     """See `from_texts`."""
     context, tokenizer = CONTEXT if context is None else context, portable_name("tokenizer", tokenizer)
-    if unknown:
+    _check_arguments(columns, context, names, {"favourable": favourable, "scale_targets": scale_targets, **for_labels})
+    options = Options(**for_labels)
+    texts, test, validation = map(_reusable, (texts, test, validation))
+    columns = Columns(*map(_reusable, columns))._replace(kind=options.kind)
+    fraction = validation if splits.is_share(validation) else 0
+    splitting = Splitting(splits.share_of(test), fraction, columns.split_by_time, columns.split_by_id, unlabelled=False)
+    corpus = read_corpus(texts, columns, test, Format(encoding, names), validation=validation)
+    tokens = token_samples(corpus, tokenizer, context, end_token)
+    rows, codes, fields, report = tokenised(corpus, tokens, splitting, options, favourable)
+    warn_user(name, report.warnings)
+
+    if "labels" not in rows:
+        fields = {key: fields[key] for key in ("validation", "test_share", "ids_of_copies", "whole_persons")}
+        fields |= {"kind": "language", "metrics": ("perplexity", "accuracy")}
+    elif corpus.kind == "regression" and (options.loss is None if scale_targets is None else scale_targets):
+        fields |= array_fields.scaling(rows["labels"][~(rows["test"] | rows.get("validation", False))])
+        fields["scaling_follows_model"] = scale_targets is None
+    named = columns.text_columns
+    fields |= {"labels": codes.get("labels") or corpus.target_names, "groups": codes.get("group", ("all",))}
+    task = Texts(title=name, sha256=kept(rows, codes, name), shape=(len(rows["lengths"]),),
+                 clients=names_for_spec(codes.get("client", ())), tokenizer=tokenizer, context=int(context),
+                 text_column=named[0] if named else "", more_columns=tuple(named[1:]),
+                 pairs=any(isinstance(text, tuple) for text in corpus.texts), keep_rows=keep_rows,
+                 conversations="responses" in rows, validation_samples=int(np.sum(rows.get("validation", 0))), **fields)
+
+    def unstratified(earlier: Corpus, **how: Any) -> str:
+        old = tokenised(earlier, token_samples(earlier, tokenizer, context, **how), splitting, stratified=False)
+        return kept(old.rows, old.names, name)
+
+    REPORTS[task.sha256] = report
+    if task.validation_samples:   # no earlier version could make this task
+        return task
+    if task.kind == "classification" and report.random_test:
+        arrays.earlier_read_as(task, lambda: unstratified(read_corpus(texts, columns, test, Format(encoding, names)),
+                                                          end_token=end_token))
+    arrays.earlier_read_as(task, lambda: unstratified(earlier_texts.read_corpus(texts, columns, test, encoding),
+                                                      conversation=earlier_texts.conversation_tokens))
+    return task
+
+
+def _check_arguments(columns: Columns, context: Any, names: Any, for_labels: dict[str, Any]) -> None:
+    if unknown := for_labels.keys() - FOR_LABELS:
         raise BadInput(f"{min(unknown)} is not a valid argument of fl.from_texts with a tokenizer; remove it")
-    if not isinstance(context, Integral) or not 2 <= context <= LONGEST:
+    if not isinstance(context, Integral) or not 2 <= int(context) <= LONGEST:
         raise BadInput(f"context = {context!r} is not allowed: expected an integer from 2 to {LONGEST:,}")
     for argument, value in (("column", [columns.text] if isinstance(columns.text, str) else columns.text),
                             ("names", names)):
         if value is not None and not (isinstance(value, (list, tuple)) and all(isinstance(v, str) for v in value)):
             raise BadInput(f"{argument} = {value!r:.40} is not valid; give a list of column names")
-    if columns.labels is None and any(value is not None for value in (metrics, favourable, positive)):
-        raise BadInput("positive, metrics and favourable need labels; language modelling always records perplexity, "
-                       "loss and next-token accuracy")
-    texts, test, share = _reusable(texts), _reusable(test), splits.share_of(test)
-    columns = Columns(*map(_reusable, columns))
-    corpus = read_corpus(texts, columns, test, Format(encoding, names), validation=_reusable(validation))
-    rows, codes, report = tokenised(corpus, tokenizer, context, share, end_token, stratified=True)
-    fields: dict[str, Any] = {"kind": "language", "metrics": ("perplexity", "accuracy")}
-    if labels := codes.get("labels", ()):
-        fields = Options(metrics=metrics).fields("classification", 0)
-        fields |= array_fields.named_classes(favourable, positive, labels)
-        if not report.random_test:
-            warn_user(name, array_fields.unseen_classes(rows["labels"], rows["test"], labels))
-    if "validation" in rows:
-        validation, fields["validation_samples"] = 0, int(rows["validation"].sum())
-        if labels:
-            warn_user(name, array_fields.unseen_classes(rows["labels"], rows["validation"], labels, "validation"))
-    for note in report.warnings:
-        warnings.warn(f"{name}: {note}", stacklevel=4)
-    pair = any(isinstance(text, tuple) for text in corpus.texts)
-    named = columns.text_columns
-    task = Texts(title=name, sha256=arrays.kept(rows, codes, name), shape=(len(rows["lengths"]),), labels=labels,
-                 groups=codes.get("group", ("all",)), clients=names_for_spec(codes.get("client", ())),
-                 tokenizer=tokenizer, context=int(context), text_column=named[0] if named else "", pairs=pair,
-                 more_columns=tuple(named[1:]), keep_rows=keep_rows, validation=validation, test_share=share,
-                 conversations="responses" in rows, stratified=bool(labels), **fields)
-
-    def read_as_earlier() -> str:
-        old = tokenised(earlier_texts.read_corpus(texts, columns, test, encoding), tokenizer, context, share,
-                        conversation=earlier_texts.conversation_tokens)
-        return arrays.kept(old.rows, old.names, name)
-
-    def read_unstratified() -> str:
-        corpus = read_corpus(texts, columns, test, Format(encoding, names))
-        old = tokenised(corpus, tokenizer, context, share, end_token)
-        return arrays.kept(old.rows, old.names, name)
-
-    REPORTS[task.sha256] = report
-    if task.validation_samples:   # no earlier version could make this task
-        return task
-    if labels and report.random_test:
-        arrays.earlier_read_as(task, read_unstratified)
-    arrays.earlier_read_as(task, read_as_earlier)
-    return task
+    if columns.labels is None and (given := [key for key, value in for_labels.items() if value is not None]):
+        raise BadInput(f"{given[0]} is for texts with labels; language modelling always minimises cross-entropy, and "
+                       "records perplexity, loss and next-token accuracy")
 
 
 def _reusable(value: Any) -> Any:
@@ -154,7 +175,7 @@ def _reusable(value: Any) -> Any:
     return list(value) if isinstance(value, Iterator) else value
 
 
-@keyword_hints("group", "favourable", "metrics", "positive")
+@keyword_hints("group", "favourable", "loss", "metrics", "positive", "split_by_time", "split_by_id")
 def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "my texts", keep_rows: bool = True, *,
                tokenizer: str | os.PathLike[str] | None = None, responses: Any = None,
                column: str | Sequence[str] | None = None, context: int | None = None, test: Any = None,
@@ -162,7 +183,7 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
     """Create a task from texts: language modelling, instruction tuning or sequence classification.
 
     Plain texts give causal language modelling. Conversations, or prompts with `responses`, give instruction tuning with
-    the tokenizer's chat template and a loss on the responses only. With `labels` it is classification. Every column,
+    the tokenizer's chat template and a loss on the responses only. With `labels` it predicts these. Every column,
     message key and file is either used or named in a warning. `task.report` lists them, with a sample and its targets.
 
     Without a tokenizer, the texts are strings of 1 to 1,000 bytes, for `fl.Pretrained` and the recipe `dp-opt`.
@@ -186,7 +207,7 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
             frame; a Hugging Face `Dataset` or `DatasetDict`; a JSONL, CSV, Parquet or text file; or a folder or list of
             such files, whose subfolders, or else files, are the clients. Keys, files and folders called train,
             validation or test are splits.
-        labels: One class label per text, or the name of their column.
+        labels: One target per text, the name of their column, or a list of columns, as for `outcome` in `from_frame`.
         client: The client of each text, or the name of their column; by default the column "client".
         name: Display name of the dataset.
         keep_rows: Save a copy of the data in run folders, as in `from_arrays`.
@@ -202,16 +223,17 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
             may end with the clients.
         validation: The fraction of each client's samples that is held out (may be 0), or a mask or texts as for
             `test`.
-        **options: `group`, as values or a column; `favourable`, `positive`, `metrics` and `unlabelled` for
-            classification, as in `from_arrays`; the `encoding` of files; `names`, the columns of tables without a
-            header; and `end_token=True`, which appends the end-of-text token to each plain text.
+        **options: `group`, `split_by_time` and `split_by_id`, as values or columns. With labels, also `kind`, `loss`,
+            `metrics`, `favourable`, `positive`, `scale_targets` and `unlabelled`, as in `from_arrays`. The `encoding`
+            of files; `names`, the columns of tables without a header; and `end_token=True`, which appends the
+            end-of-text token to each plain text.
 
     Returns:
         The task, for `fl.Experiment(task=...)`.
 
     Raises:
-        BadInput: For unreadable files, missing columns, entries that are not text, prompts without responses,
-            continuous labels, and an unknown tokenizer.
+        BadInput: For unreadable files, missing columns, entries that are not text, prompts without responses, and
+            an unknown tokenizer.
 
     Example:
         >>> from_texts({"ann": ["Dear Bo, ..."], "bo": ["Dear Ann, ..."]}, tokenizer="gpt2")  # doctest: +SKIP
@@ -219,7 +241,8 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
         ('bad', 'good')
     """
     if tokenizer is not None:
-        columns = Columns(column, responses, labels, client, *(options.pop(n, None) for n in ("group", "unlabelled")))
+        others = (options.pop(key, None) for key in ("group", "unlabelled", "split_by_time", "split_by_id"))
+        columns = Columns(column, responses, labels, client, *others)
         return tokenised_task(texts, tokenizer, columns, name, keep_rows, test, validation, context, **options)
     if labels is None or isinstance(labels, str) or any(value is not None for value in (responses, column, context)):
         raise BadInput('tokenizer is missing; give the hub name or folder of the model, as in '

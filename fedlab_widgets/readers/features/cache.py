@@ -1,7 +1,7 @@
 """Features on disk, in blocks that are named after the backbone and the content of their samples.
 
 A block is written whole or not at all, so a killed process loses at most one. Which block a sample is in depends on its
-content alone, so another split reuses all blocks, and one more sample mostly changes one.
+content alone, so another split reuses all blocks. Once samples are added or removed, an index finds each in its block.
 """
 
 from __future__ import annotations
@@ -11,9 +11,11 @@ import warnings
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import cached_property, lru_cache, partial
 from pathlib import Path
 
 import numpy as np
+import torch
 from filelock import FileLock
 from safetensors import SafetensorError
 from torch import Tensor
@@ -34,11 +36,67 @@ def blocks_of(backbone: str, digests: Sequence[bytes], is_text: bool) -> dict[st
     groups = defaultdict(list)
     for position in sorted(range(len(digests)), key=digests.__getitem__):
         groups[int.from_bytes(digests[position][:4]) >> (32 - bits)].append(position)
-    blocks = {}
-    for positions in groups.values():
-        content = b"".join([f"{FORMAT} {backbone}".encode(), *(digests[i] for i in positions)])
-        blocks[hashlib.sha256(content).hexdigest()] = np.array(positions)
-    return blocks
+    return {
+        _block_name(backbone, [digests[i] for i in positions]): np.array(positions) for positions in groups.values()
+    }
+
+
+def _block_name(backbone: str, digests: Sequence[bytes]) -> str:
+    return hashlib.sha256(b"".join([f"{FORMAT} {backbone}".encode(), *digests])).hexdigest()
+
+
+class SampleCache:
+    """The features on disk of one backbone, found by their samples' digests."""
+
+    def __init__(self, backbone: str) -> None:
+        self._backbone = backbone
+        self._suffix = f".{_block_name(backbone, ())[:16]}"  # of the file beside each block that lists its samples
+        self._block = lru_cache(maxsize=8)(stored)
+
+    def count_missing(self, digests: Sequence[bytes]) -> int:
+        return sum(digest not in self._index for digest in digests)
+
+    def features(self, digests: Sequence[bytes], compute: Callable[[np.ndarray], Tensor], is_written: bool) -> Tensor:
+        """The features of some samples.
+
+        Args:
+            digests: Those of the samples.
+            compute: Gives the features at the positions among them that are not on disk.
+            is_written: Whether those are stored.
+        """
+        if (whole := stored(_block_name(self._backbone, digests))) is not None:
+            return whole
+        rows = [self._stored_row(digest) for digest in digests]
+        missing = np.flatnonzero([row is None for row in rows])
+        if len(missing):
+            new = [digests[i] for i in missing]
+            computed = self._store(new, partial(compute, missing)) if is_written else compute(missing)
+            for position, row in zip(missing, computed, strict=True):
+                rows[position] = row
+        return torch.stack([row for row in rows if row is not None])
+
+    @cached_property
+    def _index(self) -> dict[bytes, tuple[str, int]]:
+        """The block and row of each sample. A list is trusted only if it gives its block's name."""
+        index = {}
+        for file in sorted(path_of("").parent.glob(f"*{self._suffix}")):
+            with suppress(OSError, ValueError):
+                digests = [*map(bytes.fromhex, file.read_text("ascii").split())]
+                if _block_name(self._backbone, digests) == file.stem and path_of(file.stem).is_file():
+                    index |= {digest: (file.stem, row) for row, digest in enumerate(digests)}
+        return index
+
+    def _stored_row(self, digest: bytes) -> Tensor | None:
+        name, row = self._index.get(digest, ("", 0))
+        block = self._block(name) if name else None
+        return None if block is None else block[row]
+
+    def _store(self, digests: Sequence[bytes], compute: Callable[[], Tensor]) -> Tensor:
+        name = _block_name(self._backbone, digests)
+        features = store(name, compute)
+        with suppress(OSError):  # `store` has warned of it
+            write_whole(path_of(name).with_suffix(self._suffix), ["\n".join(map(bytes.hex, digests)).encode()])
+        return features
 
 
 def path_of(name: str) -> Path:
@@ -70,7 +128,7 @@ def store(name: str, compute: Callable[[], Tensor]) -> Tensor:
 
 
 def delete_all() -> int:
-    """Delete every block, with any draft and lock, and return their size in bytes."""
+    """Delete every block, with its list of samples and any draft and lock, and return their size in bytes."""
     freed = 0
     for file in path_of("").parent.glob("[0-9a-f]" * 64 + ".*"):
         with suppress(FileNotFoundError):  # another process was faster

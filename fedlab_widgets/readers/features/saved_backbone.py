@@ -5,7 +5,7 @@ Exports contain a copy of this file, so it imports nothing of FedLab Widgets.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -15,6 +15,7 @@ from torch import Tensor
 
 LOCAL: dict[str, Any] = {"local_files_only": True, "trust_remote_code": False}
 BATCH, MOST_TOKENS = 16, 512
+MEAN = ("mean",)
 
 
 class SavedBackbone:
@@ -24,9 +25,12 @@ class SavedBackbone:
         folder: What `save_pretrained` wrote.
         reads_images: Whether the samples are PIL images, and not texts.
         context: The most tokens of a text.
+        pooling: How a text's tokens become one vector, by the names of sentence-transformers. Several are joined.
     """
 
-    def __init__(self, folder: Path, reads_images: bool, context: int = MOST_TOKENS) -> None:
+    def __init__(
+        self, folder: Path, reads_images: bool, context: int = MOST_TOKENS, pooling: Sequence[str] = MEAN
+    ) -> None:
         import transformers as hf
 
         model, report = hf.AutoModel.from_pretrained(
@@ -35,9 +39,11 @@ class SavedBackbone:
         if missing := sorted(name for name in report["missing_keys"] if "pooler" not in name):
             raise ValueError(f"it lacks {len(missing)} of its weights, such as {missing[0]}")
         self._has_pooler = not report["missing_keys"]  # the checkpoint of a classifier often has none
+        if hasattr(model.config, "mask_ratio"):  # a masked autoencoder would hide random patches
+            model.config.mask_ratio = 0.0
         tower = getattr(model, "vision_model" if reads_images else "text_model", model)  # CLIP has both
         self.module = (tower.get_encoder() if model.config.is_encoder_decoder else tower).eval()
-        self._reads_images, self._context = reads_images, context
+        self._reads_images, self._context, self._pooling = reads_images, context, pooling
         loader: Any = hf.AutoImageProcessor if reads_images else hf.AutoTokenizer
         self._preprocess = loader.from_pretrained(folder, **LOCAL)
         if not reads_images:
@@ -55,11 +61,11 @@ class SavedBackbone:
 
     def __call__(self, inputs: Mapping[str, Tensor]) -> Tensor:
         """The features [B, D]."""
-        return pooled(self.module(**inputs), inputs.get("attention_mask"), self._has_pooler)
+        return pooled(self.module(**inputs), inputs.get("attention_mask"), self._has_pooler, self._pooling)
 
 
-def pooled(outputs: Any, mask: Tensor | None, has_pooler: bool = True) -> Tensor:
-    """One vector per sample: the mean over a text's tokens, or an image's pooled output or else its first token."""
+def pooled(outputs: Any, mask: Tensor | None, has_pooler: bool = True, pooling: Sequence[str] = MEAN) -> Tensor:
+    """One vector per sample: a text's pooled tokens, or an image's pooled output or else its first token."""
     if isinstance(outputs, Mapping):
         if mask is None and has_pooler and outputs.get("pooler_output") is not None:
             return outputs["pooler_output"].flatten(1)
@@ -67,8 +73,21 @@ def pooled(outputs: Any, mask: Tensor | None, has_pooler: bool = True) -> Tensor
         if mask is None:
             return outputs[:, 0] if outputs.dim() == 3 else outputs.flatten(2).mean(2)
     if mask is not None and outputs.dim() == 3:
-        return (outputs * mask[..., None]).sum(1) / mask.sum(1, keepdim=True)
+        return torch.cat([_of_tokens(outputs, mask, mode) for mode in pooling], 1)
     return outputs.flatten(1)
+
+
+def _of_tokens(tokens: Tensor, mask: Tensor, mode: str) -> Tensor:
+    """Pool tokens [B, T, D] that are padded on the right."""
+    if mode == "cls":
+        return tokens[:, 0]
+    if mode == "lasttoken":
+        return tokens[torch.arange(len(tokens), device=tokens.device), mask.sum(1) - 1]
+    if mode == "max":
+        return tokens.masked_fill(mask[..., None] == 0, -torch.inf).amax(1)
+    weights = mask * mask.cumsum(1) if mode == "weightedmean" else mask
+    total = weights.sum(1, keepdim=True)
+    return (tokens * weights[..., None]).sum(1) / (total.sqrt() if mode == "mean_sqrt_len_tokens" else total)
 
 
 def with_norm(features: Tensor, norm: float) -> Tensor:
@@ -86,6 +105,6 @@ def batches_of(backbone: Any, samples: Iterable[Any], count: int) -> Iterator[An
 @torch.no_grad()
 def exported_features(folder: Path, about: Mapping[str, Any], samples: Iterable[Any], count: int) -> Tensor:
     """The inputs of an export's head. `about` is the entry "backbone" of its `model.json`."""
-    backbone = SavedBackbone(folder / "backbone", about["reads_images"], about["context"])
+    backbone = SavedBackbone(folder / "backbone", about["reads_images"], about["context"], about["pooling"])
     features = torch.cat([*map(backbone, batches_of(backbone, samples, count))])
     return with_norm(features, about["norm"])

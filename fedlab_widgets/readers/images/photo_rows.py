@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -29,8 +30,8 @@ class PhotoRows:
     Args:
         listing: The table.
         files: The images that it may name.
-        arguments: `label`, `group`, `client`, `split_by_time`, `split_by_id`, `test` and `validation`, as `from_folder`
-            has them.
+        arguments: `label`, `group`, `client`, `split_by_time`, `split_by_id`, `test` and `validation`, as far as
+            `from_folder` was given them.
         kind: The kind of task, if the user has stated it.
 
     Attributes:
@@ -45,6 +46,7 @@ class PhotoRows:
     def __init__(
         self, listing: PhotoTable, files: Sequence[Path], arguments: Mapping[str, Any], kind: str | None
     ) -> None:
+        arguments = defaultdict(lambda: None, arguments)
         table, label = listing.table, arguments["label"]
         self._table, self._arguments = table, arguments
         self.file_name = listing.path.name if listing.path else ""
@@ -75,7 +77,7 @@ class PhotoRows:
         """The samples of these files with their rows' values."""
         rows = self._rows_of(files)
         columns: dict[str, Any] = {role: cells[rows] for role, cells in self._cells.items()}
-        order = {role: in_folder_order(values) for role, values in columns.items()}
+        order: dict[str, Any] = {role: in_folder_order(values) for role, values in columns.items()}
         if len(self.labels) > 1:
             columns["target"] = role_columns.as_numbers(self._targets().iloc[rows])
         elif self.labels:

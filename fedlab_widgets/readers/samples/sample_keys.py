@@ -31,7 +31,7 @@ def with_keys(table: SampleTable, by_time: Any, by_id: Any, as_earlier: bool = F
         table: The samples.
         by_time: A value for each sample, several as a frame, True for the samples' order, or None or False.
         by_id: Likewise, where True gives equal inputs one ID.
-        as_earlier: Whether IDs that look identical stay apart, as they did up to version 0.8.
+        as_earlier: Whether IDs that look identical stay apart, and those of equal inputs follow their hashes.
     """
     if is_given(by_time) and is_given(by_id):
         raise BadInput("split_by_time and split_by_id are both given; choose one")
@@ -53,13 +53,14 @@ def with_keys(table: SampleTable, by_time: Any, by_id: Any, as_earlier: bool = F
         if any(value != spelling for value, spelling in spellings.items()):
             ids[name] = column.map(spellings).astype(object)
         table = table.noting(*alike(name if isinstance(name, str) else "split_by_id", spellings.values()))
-    return replace(table, id=_ranks(ids))
+    ranks = _ranks(ids)
+    return replace(table, id=_numbered_by_position(ranks) if by_id is True and not as_earlier else ranks)
 
 
-def numbered_by_position(ids: np.ndarray) -> np.ndarray:
+def _numbered_by_position(ids: np.ndarray) -> np.ndarray:
     """IDs in the order of their first samples. The order of hashes would change with any feature.
 
-    >>> numbered_by_position(np.array([2, 0, 2, 1])).tolist()
+    >>> _numbered_by_position(np.array([2, 0, 2, 1])).tolist()
     [0, 1, 0, 2]
     """
     first = np.unique(ids, return_index=True)[1]

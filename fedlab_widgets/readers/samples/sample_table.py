@@ -24,6 +24,7 @@ class SampleTable:
         time: The rank of each sample's time.
         is_test: The test set, if the data define it.
         is_validation: Likewise the validation set.
+        has_separate_test_set: Whether the test samples were given apart, so that their clients may be misspelt.
         index: Each sample's position in the user's training data, if it is part of them and not at its own.
         order: For "target", "client" and "group", the order of their names, if the data declare one.
         classes: All classes of a published dataset. They keep their numbers even if some have no samples.
@@ -38,6 +39,7 @@ class SampleTable:
     time: np.ndarray | None = None
     is_test: np.ndarray | None = None
     is_validation: np.ndarray | None = None
+    has_separate_test_set: bool = False
     index: np.ndarray | None = None
     order: Mapping[str, Sequence[Any]] = field(default_factory=dict)
     classes: tuple[str, ...] = ()
@@ -52,8 +54,9 @@ class SampleTable:
         if len(tables) == 1:
             return tables[0]
         shared = [name for name in COLUMNS if all(name in table.columns for table in tables)]
-        columns: dict[str, Any] = {name: np.concatenate([table.columns[name] for table in tables]) for name in shared}
-        return replace(tables[0], **dict.fromkeys(COLUMNS) | columns)
+        columns: dict[str, Any] = dict.fromkeys(COLUMNS)
+        columns |= {name: np.concatenate([table.columns[name] for table in tables]) for name in shared}
+        return replace(tables[0], **columns)
 
     @property
     def columns(self) -> dict[str, np.ndarray]:

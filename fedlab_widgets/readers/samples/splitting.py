@@ -99,16 +99,22 @@ def with_test_set_by_keys(samples: SampleTable, splitting: Splitting) -> tuple[S
     share = splitting.test_share
     client, names = pd.factorize(np.zeros(len(samples), int) if samples.client is None else samples.client, sort=True)
     is_test = _drawn_together(samples, client * (splitting.by_time is True), share)
-    is_cut_within_classes = bool(splitting.follows_blocks and share and _needs_cut_by_class(samples, client, is_test))
-    if is_cut_within_classes:
-        samples = replace(samples, time=_times_within_classes(samples, client)).noting(WITHIN_CLASSES)
-        is_test = _drawn_together(samples, client, share)
+    recut = cut_within_classes(samples, client, is_test) if splitting.follows_blocks else None
+    if recut is not None:
+        samples, is_test = recut, _drawn_together(recut, client, share)
     if share and not is_test.any():
         argument = "split_by_id" if samples.time is None else "split_by_time"
         raise BadInput(f"{argument} leaves no test samples; it needs at least two distinct values")
     if lost := [str(names[i]) for i in np.setdiff1d(client[is_test], client[~is_test])]:
         samples = samples.noting(f"clients with only test samples do not train: {splits.some(lost)}")
-    return replace(samples, is_test=is_test), is_cut_within_classes
+    return replace(samples, is_test=is_test), recut is not None
+
+
+def cut_within_classes(samples: SampleTable, client: np.ndarray, is_test: np.ndarray) -> SampleTable | None:
+    """The samples with times that run within each client's classes, if the cut `is_test` by plain times needs that."""
+    if not (is_test.any() and _needs_cut_by_class(samples, client, is_test)):
+        return None
+    return replace(samples, time=_times_within_classes(samples, client)).noting(WITHIN_CLASSES)
 
 
 def _with_masks(table: SampleTable, splitting: Splitting) -> SampleTable:
@@ -137,7 +143,8 @@ def _with_named_test_set(table: SampleTable, splitting: Splitting, used: np.ndar
 def _with_separate_test_set(samples: SampleTable, test: SampleTable) -> SampleTable:
     joined = SampleTable.joined([replace(samples, client=None), test])
     is_test = np.arange(len(joined)) >= len(samples)
-    return replace(joined, client=samples.client, id=samples.id, time=samples.time, is_test=is_test)
+    own_columns: dict[str, Any] = {"client": samples.client, "id": samples.id, "time": samples.time}
+    return replace(joined, **own_columns, is_test=is_test, has_separate_test_set=True)
 
 
 def _drawn_together(samples: SampleTable, owner: np.ndarray, share: float) -> np.ndarray:

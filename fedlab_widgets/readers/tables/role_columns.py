@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -85,9 +85,14 @@ def split_values(table: Table, argument: str, given: Any) -> Any:
         return given
     if np.shape(given)[:1] == (len(table.frame),):
         return pd.DataFrame(given).add_prefix(f"{argument} ")  # these are not the table's columns
-    names = [column_named(table, argument, name) for name in (given if isinstance(given, (list, tuple)) else [given])]
-    return (
-        table.frame[list(dict.fromkeys(names))]
-        if argument == "split_by_time"
-        else pd.DataFrame({name: table.identifiers(name, merge=False).array for name in names})
-    )
+    names = given if isinstance(given, (list, tuple)) else [given]
+    return key_columns(table, argument, [column_named(table, argument, name) for name in names])
+
+
+def key_columns(table: Table, argument: str, names: Sequence[Any]) -> pd.DataFrame:
+    """Columns as the times of "split_by_time", or as the IDs of "split_by_id", which keep their spelling."""
+    import pandas as pd
+
+    if argument == "split_by_time":
+        return table.frame[[*dict.fromkeys(names)]]
+    return pd.DataFrame({name: table.identifiers(name, merge=False).array for name in names})

@@ -20,6 +20,7 @@ IMAGE_PROCESSOR = ("preprocessor_config.json", "processor_config.json")
 TOKENIZER = ("tokenizer*", "vocab*", "merges.txt", "special_tokens_map.json", "added_tokens.json", "*.model",
              "*.tiktoken", "chat_template*")
 WEIGHTS = ("model.safetensors", "model-*.safetensors", "model.safetensors.index.json")
+POOLING = ("modules.json", "1_Pooling/config.json")   # of sentence encoders
 OPTIONAL = ("tekken.json", "additional_chat_templates/*.jinja")   # a tokenizer reads them too, if they exist
 
 
@@ -67,9 +68,26 @@ def folder_in_cache(name: str, file: str) -> Path | None:
     with suppress(ImportError, ValueError):
         from huggingface_hub import try_to_load_from_cache
 
-        if name and isinstance(path := try_to_load_from_cache(name, file), str):
+        repository, revision = repository_of(name)
+        if name and isinstance(path := try_to_load_from_cache(repository, file, revision=revision), str):
             return Path(path).parent
     return None
+
+
+def repository_of(name: str) -> tuple[str, str | None]:
+    """A hub name without its revision, and that if it has one.
+
+    >>> repository_of("google/vit-base-patch16-224@3f49326")
+    ('google/vit-base-patch16-224', '3f49326')
+    """
+    repository, _, revision = name.partition("@")
+    return repository, revision or None
+
+
+def commit_of(name: str) -> str:
+    """The commit that a hub name stands for on this machine; "" for a folder, and if it has not been downloaded."""
+    cached = None if os.path.isdir(os.path.expanduser(name)) else folder_in_cache(name, "config.json")
+    return cached.name if cached else ""
 
 
 def files_in(folder: Path, patterns: tuple[str, ...]) -> list[Path]:
@@ -99,9 +117,25 @@ def declared(folder: Path, needs: Needs, beyond: Sequence[str] = ()) -> list[str
     return [glob.escape(name) for name in names if not any(fnmatch(name, pattern) for pattern in beyond)]
 
 
+def settings_in(folder: Path, name: str) -> Any:
+    """The content of a JSON file in a model's folder; {} if it is missing or damaged, which loading reports."""
+    with suppress(OSError, ValueError):
+        return json.loads((folder / name).read_bytes())
+    return {}
+
+
+def is_timm_model(folder: Path) -> bool:
+    return "pretrained_cfg" in settings_in(folder, "config.json")
+
+
+def has_image_processor(folder: Path) -> bool:
+    """timm keeps the preprocessing in the model's configuration."""
+    return bool(files_in(folder, IMAGE_PROCESSOR)) or is_timm_model(folder)
+
+
 def _has(folder: Path, needs: Needs) -> bool:
     if needs == "image processor":
-        return bool(files_in(folder, IMAGE_PROCESSOR))
+        return has_image_processor(folder)
     names = declared(folder, needs)
     if needs == "tokenizer":   # the usual vocabularies are alternatives, and a tokenizer of bytes declares none
         found = not names or files_in(folder, (*names, "tokenizer.json", "vocab*", "*.model", "*.tiktoken", *OPTIONAL))
@@ -114,15 +148,16 @@ def _downloaded(field: str, name: str, needs: Needs, cached: Path | None) -> Pat
     from huggingface_hub import snapshot_download
 
     more = ["config.json", "generation_config.json", *TOKENIZER, *OPTIONAL, *(WEIGHTS if needs == "weights" else ())]
-    more += IMAGE_PROCESSOR
+    more += (*IMAGE_PROCESSOR, *POOLING)
+    repository, revision = repository_of(name)
     # The Hub's * also matches subfolders, which hold other formats of the model.
     ignored = ["*.py", "*.bin", "*.pt", "*.pkl", *(each.replace("*", "*/*") for each in more if "*" in each)]
     asked: list[str] = []
     with hub_errors(field, name):
         while more:   # the configuration can name an index, which names the shards
             asked += more
-            folder = Path(str(snapshot_download(name, revision=cached.name if cached else None, allow_patterns=asked,
-                                                ignore_patterns=ignored)))
+            folder = Path(str(snapshot_download(repository, revision=cached.name if cached else revision,
+                                                allow_patterns=asked, ignore_patterns=ignored)))
             cached, more = folder, declared(folder, needs, asked)
     return folder
 

@@ -19,6 +19,10 @@ from .text_formats import CONVERSATIONS, JSON, PAIRS, PLAIN, PROMPTS, RESPONSES,
 from .text_records import Records
 
 
+class ColumnNames(tuple[str, ...]):
+    """Several columns, where a plain list has one value per text."""
+
+
 class Columns(NamedTuple):
     """Where each value of a text comes from: a column's name, one value per text, or None.
 
@@ -31,6 +35,9 @@ class Columns(NamedTuple):
     client: Any = None
     group: Any = None
     unlabelled: Any = None
+    split_by_time: Any = None
+    split_by_id: Any = None
+    kind: str | None = "classification"   # of labelled texts; None infers it
 
     @property
     def text_columns(self) -> list[str]:
@@ -38,7 +45,9 @@ class Columns(NamedTuple):
 
     @property
     def named(self) -> tuple[str, ...]:
-        return tuple(folded(name) for name in (*self.text_columns, *self[1:-1]) if isinstance(name, str))
+        sources = (self.responses, self.labels, self.client, self.group, self.split_by_time, self.split_by_id)
+        names = [name for each in sources for name in (each if isinstance(each, ColumnNames) else [each])]
+        return tuple(folded(name) for name in (*self.text_columns, *names) if isinstance(name, str))
 
 
 @dataclass(frozen=True)
@@ -58,6 +67,8 @@ class Corpus:
 
     A text that was dropped is None. `used` has the role of each column that was read, and `unused` the others.
     `owners` has, by position, what names the client of each text that came in a separate test or validation set.
+    `keys` has the values of "split_by_time" or "split_by_id" for the other texts. Unless `kind` is "classification",
+    the labels are numbers, and `target_names` are those of any columns that hold them.
     """
 
     texts: list[Any]
@@ -68,6 +79,9 @@ class Corpus:
     unused: list[str] = field(default_factory=list)
     validation: list[bool] | None = None
     owners: dict[int, Any] = field(default_factory=dict)
+    keys: dict[str, list[Any]] = field(default_factory=dict)
+    kind: str = "classification"
+    target_names: tuple[str, ...] = ()
 
     def with_test_set(self, test: Corpus, argument: str = "test") -> Corpus:
         """The corpus with further texts, which are its test set, or its validation set if `argument` says so."""
@@ -81,7 +95,8 @@ class Corpus:
         owners = self.owners | {len(self.texts) + i: owner for i, owner in test.owners.items()}
         return Corpus([*self.texts, *test.texts], values, masks["test"],
                       list(dict.fromkeys([*self.notes, *test.notes])), test.used | self.used,
-                      list(dict.fromkeys(unused)), masks["validation"], owners)
+                      list(dict.fromkeys(unused)), masks["validation"], owners, self.keys,
+                      target_names=self.target_names)
 
     def drop(self, places: Iterable[int], why: str) -> None:
         """Leave out texts, and say so."""
@@ -128,6 +143,18 @@ class Cells:
             return absent
         return values
 
+    def names_in(self, given: Any) -> list[str]:
+        """The columns that an argument names; none if it has one value per text instead."""
+        if isinstance(given, str):
+            return [given]
+        return [*given] if isinstance(given, ColumnNames) else []
+
+    def read_several(self, role: str, given: Any) -> list[Any]:
+        """Like `read`, but a list of columns gives a list of values for each record."""
+        if len(names := self.names_in(given)) > 1:
+            return [[*row] for row in zip(*(self.read(role, name) for name in names), strict=True)]
+        return self.read(role, names[0] if names else given.to_numpy() if hasattr(given, "columns") else given)
+
     @property
     def unused(self) -> list[str]:
         return [str(name) for name in self.records.columns if name not in self.used
@@ -153,9 +180,12 @@ def corpus_of(records: Records, columns: Columns, argument: str = "texts", class
     given = {"labels": columns.labels, "client": columns.client, "group": columns.group}
     if columns.client is None:
         given["client"] = records.find("client") or records.owners
-    values = {role: cells.read(role, source) for role, source in given.items() if source is not None}
+    values = {role: cells.read_several(role, source) for role, source in given.items() if source is not None}
+    given = {"split_by_time": columns.split_by_time, "split_by_id": columns.split_by_id}
+    keys = {role: cells.read_several(role, how) for role, how in given.items() if not isinstance(how, bool | None)}
     texts = _to_classify(cells, columns.text_columns, pairs) if classify else _to_model(cells, columns)
-    return Corpus(texts, values, None, [*records.notes, *cells.notes], cells.used, cells.unused)
+    return Corpus(texts, values, None, [*records.notes, *cells.notes], cells.used, cells.unused, keys=keys,
+                  target_names=tuple(cells.names_in(columns.labels)))
 
 
 def _to_classify(cells: Cells, named: list[str], pairs: bool) -> list[Any]:

@@ -15,16 +15,19 @@ from .. import splits
 from ..tables.split_column import split_column
 from ..tables.table import Table
 from ..unlabelled import is_unlabelled, marker_notes
-from .text_corpus import Cells, Columns, Corpus, corpus_of, structured
+from .text_corpus import Cells, ColumnNames, Columns, Corpus, corpus_of, structured
 from .text_formats import Format
 from .text_records import Reading, Records, records_of
+from .text_values import settle_keys, settle_numbers
 
+MOST_COLUMNS = 1000   # of labels
 UNLABELLED = ("-1", "-100")   # in the test sets of benchmarks
 
 
 def read_corpus(texts: Any, columns: Columns, test: Any = None, format: Format = Format(),   # noqa: B008
                 argument: str = "texts", validation: Any = None) -> Corpus:
     """Read the arguments of `from_texts`. Raises BadInput."""
+    columns = _with_column_names(texts, columns, format, argument)
     reading, given = Reading(format._replace(wanted=columns.named), test), None
     if not splits.is_mask(test) and not splits.is_share(test):
         given, source, files = _read_held_out("test", test, columns, reading.format)
@@ -49,21 +52,24 @@ def read_corpus(texts: Any, columns: Columns, test: Any = None, format: Format =
     corpus = corpus.with_test_set(validation_set, "validation") if validation_set else corpus
     if corpus.test and corpus.validation:
         splits.check_disjoint(np.array(corpus.test), np.array(corpus.validation))
+    settle_numbers(corpus, columns.kind)
     for role in corpus.values:
-        _settle(corpus, role, columns.unlabelled)
-    corpus.notes += _overlaps(corpus)
+        if role != "labels" or corpus.kind == "classification":
+            _settle(corpus, role, columns.unlabelled)
+    settle_keys(corpus)
     return corpus
 
 
-def _overlaps(corpus: Corpus) -> Iterator[str]:
-    masks = {name: mask for name, mask in (("test", corpus.test), ("validation", corpus.validation)) if mask}
-    if not masks:
-        return
-    trained = {hash(str(text)) for text, *held in zip(corpus.texts, *masks.values(), strict=True) if not any(held)}
-    for argument, mask in masks.items():
-        tested = [text for text, held in zip(corpus.texts, mask, strict=True) if held and text]
-        if seen := sum(hash(str(text)) in trained for text in tested):
-            yield splits.overlap_note(seen, len(tested), argument).removesuffix(".")
+def _with_column_names(texts: Any, columns: Columns, format: Format, argument: str) -> Columns:
+    """Tell lists of columns from lists with one value per text."""
+    lists = {role: given for role in ("labels", "split_by_time", "split_by_id")
+             if isinstance(given := getattr(columns, role), (list, tuple)) and 0 < len(given) <= MOST_COLUMNS
+             and all(isinstance(name, str) for name in given) and len({*given}) == len(given)}
+    if not lists:
+        return columns
+    records = records_of(texts, argument, Reading(format._replace(wanted=columns.named), splits=False))
+    found: dict[str, Any] = {role: ColumnNames(each) for role, each in lists.items() if all(map(records.find, each))}
+    return columns._replace(**found)
 
 
 def _read_held_out(argument: str, given: Any, columns: Columns, format: Format) -> tuple[Corpus, Any, tuple[Path, ...]]:
@@ -75,8 +81,9 @@ def _read_held_out(argument: str, given: Any, columns: Columns, format: Format) 
 
 def columns_of_test(test: Any, columns: Columns, argument: str = "test") -> tuple[Any, Columns]:
     """The test texts and their columns. What was given as one value per text follows the texts in a tuple."""
+    columns = columns._replace(split_by_time=None, split_by_id=None)
     listed = [name for name in ("responses", "labels", "group")
-              if isinstance(value := getattr(columns, name), Iterable) and not isinstance(value, str)]
+              if isinstance(value := getattr(columns, name), Iterable) and not isinstance(value, (str, ColumnNames))]
     if not listed:
         return test, columns._replace(client=None)
     if isinstance(test, Records):
@@ -164,7 +171,8 @@ def _doubts(labels: list[str], unlabelled: Any) -> Iterator[str]:
     numbers = np.array([float(name.replace(",", ".")) for name in distinct if NUMBER.fullmatch(name)])
     some = f"{len(distinct):,} distinct values ({', '.join(distinct[:3]):.60}, …)"
     if is_continuous(numbers):
-        raise BadInput(f"labels has {some} and is continuous, but texts can only be classified; bin it with pandas.cut")
+        raise BadInput(f"labels has {some} and is continuous; bin it with pandas.cut, or pass the texts to "
+                       'fl.from_texts with kind="regression"')
     if len(distinct) > max(MOST_LABELS, len(labels) / 2) or len(distinct) > 2 and (numbers % 1).any():
         yield f"labels has {some}, and each is a separate class; bin them if they are scores"
     words = [name for name in distinct if not NUMBER.fullmatch(name)]

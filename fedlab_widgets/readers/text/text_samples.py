@@ -1,10 +1,10 @@
-"""From a corpus to the samples of a text task: tokenising, and splitting off the test set."""
+"""Tokenises a corpus into the samples of a text task."""
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Callable, Iterator, Mapping
-from itertools import compress, groupby
-from pathlib import Path
+from itertools import groupby
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -12,13 +12,10 @@ import torch
 
 from ...core.data.client_data import Data
 from ...core.errors import BadInput
-from ...core.identifiers import alike, in_order
-from .. import splits
-from ..held_out_clients import TEST_CLIENT, client_codes, named_sets
+from ..held_out_clients import TEST_CLIENT
 from ..tables.table_limits import require_memory
 from .chat import conversation_tokens, fitted, is_target
 from .text_corpus import Corpus, Tokens
-from .text_report import TextReport
 from .text_tokens import PIECE, WORKING_BYTES, encoded, head
 from .token_source import TokenSource
 from .tokenizer import pad_id, tokenizer_of
@@ -28,17 +25,41 @@ FORMS = {str: "a string", tuple: "a pair", list: "a conversation", Tokens: "a li
 Samples = Iterator[tuple[int, np.ndarray, Any]]   # the text's position, its tokens, and a flag for each token or None
 
 
-class Tokenised(NamedTuple):
-    """The arrays of a text task, as a run folder stores them; the names of their codes; and how they came about."""
+class TokenSamples(NamedTuple):
+    """The samples of a corpus.
+
+    Attributes:
+        rows: Their tokens, as `joined` gives them.
+        origin: The position of each sample's text in the corpus.
+        samples: Each on its own.
+        are_conversations: Whether only responses are targets.
+        encoder: The tokenizer.
+    """
 
     rows: dict[str, np.ndarray]
-    names: dict[str, tuple[str, ...]]
-    report: TextReport
+    origin: np.ndarray
+    samples: list[tuple[int, np.ndarray, Any]]
+    are_conversations: bool
+    encoder: Any
+
+    def hashes(self) -> np.ndarray:
+        """One number [n, 1] per sample, which stands for it in the table of samples."""
+        digests = (hashlib.blake2b(ids.tobytes(), digest_size=8).digest() for _, ids, _ in self.samples)
+        return np.frombuffer(b"".join(digests), np.int64).reshape(-1, 1).copy()
+
+    def text(self, sample: int) -> str:
+        """A sample as the model reads it."""
+        return self.encoder.decode(self.samples[sample][1].tolist())
+
+    def targets(self, sample: int) -> tuple[str, ...]:
+        """The stretches of a sample that have a loss in language modelling. The first token never has."""
+        _, ids, responses = self.samples[sample]
+        stretches = groupby(range(1, len(ids)), lambda i: responses is None or responses[i])
+        return tuple(self.encoder.decode(ids[list(places)].tolist()) for counted, places in stretches if counted)
 
 
-def tokenised(corpus: Corpus, tokenizer: str, context: int, test_share: float, end_token: bool = False,
-              prefix: str = "", conversation: Callable[..., Any] = conversation_tokens,
-              stratified: bool = False) -> Tokenised:
+def token_samples(corpus: Corpus, tokenizer: str, context: int, end_token: bool = False, prefix: str = "",
+                  conversation: Callable[..., Any] = conversation_tokens) -> TokenSamples:
     """Tokenise a corpus into samples of which a model reads at most `context` tokens. Raises BadInput.
 
     `prefix` precedes the names of arguments in errors. `conversation` finds the responses in a conversation.
@@ -71,33 +92,7 @@ def tokenised(corpus: Corpus, tokenizer: str, context: int, test_share: float, e
             unknown := float((rows["tokens"] == encoder.unk_token_id).mean())) > 0.5:
         raise BadInput(f"{prefix}tokenizer = {tokenizer!r} maps {unknown:.0%} of the text to the unknown token; "
                        "choose a model that supports its language")
-    others = np.ones(len(origin), dtype=bool)
-    if corpus.validation is not None:
-        rows["validation"] = np.array(corpus.validation)[origin]
-        others = ~rows["validation"]
-        if others.all():
-            raise BadInput("validation has no usable text; give at least one, or validation=0")
-    classes = None
-    if stratified and classifies:
-        classes = np.unique([str(corpus.values["labels"][i]) for i in origin[others]], return_inverse=True)[1]
-    rows["test"] = np.zeros_like(others) if corpus.test is None else np.array(corpus.test)[origin]
-    if corpus.test is None and others.any():
-        rows["test"][others] = splits.random_mask(0, int(others.sum()), test_share, classes).numpy()
-    if not _trained(rows).any():
-        raise BadInput("texts has no text to train on outside the test set; add some")
-    names = {name: _encode(name, values, origin, rows, corpus.test is None) for name, values in corpus.values.items()}
-    if "client" in names:
-        notes += _encode_held_out_clients(corpus, origin, rows, names["client"])
-    notes += (note for name, found in names.items() for note in alike(name, found))
-    if classifies and len(names["labels"]) < 2:
-        raise BadInput(f"labels contains only one class, {names['labels'][0]}; a task needs at least two")
-    first = int(_trained(rows).argmax())
-    _, ids, flags = samples[first]
-    targets = (names["labels"][rows["labels"][first]],) if classifies else _targets(encoder, ids, flags)
-    kind = "classification" if classifies else "instruction tuning" if chat else "language modelling"
-    return Tokenised(rows, names, TextReport(
-        kind, len(corpus.texts), len(samples), int(rows["test"].sum()), corpus.test is None, corpus.used,
-        tuple(corpus.unused), names.get("client", ()), tuple(notes), encoder.decode(ids.tolist()), targets))
+    return TokenSamples(rows, origin, samples, chat, encoder)
 
 
 def joined(samples: list[tuple[int, np.ndarray, Any]], flags: str) -> dict[str, np.ndarray]:
@@ -131,47 +126,6 @@ def check_texts(encoder: Any, texts: list[Any], places: list[int], classifies: b
         tokens += min(size, context) if classifies or isinstance(text, list) else size
     require_memory(TOKEN_BYTES * tokens + SAMPLE_BYTES * (len(texts) + tokens / context)
                    + WORKING_BYTES * min(tokens, PIECE), f"tokenising {len(texts):,} texts", "use less text")
-
-
-def _targets(encoder: Any, ids: np.ndarray, responses: np.ndarray | None) -> tuple[str, ...]:
-    """The stretches of a sample that have a loss, as text. The first token never has."""
-    stretches = groupby(range(1, len(ids)), lambda i: responses is None or responses[i])
-    return tuple(encoder.decode(ids[list(places)].tolist()) for counted, places in stretches if counted)
-
-
-def _encode(name: str, values: list[str | None], origin: np.ndarray, rows: dict[str, np.ndarray],
-            random_test: bool) -> tuple[str, ...]:
-    """Put the codes of each sample's label, client or group into `rows`, and return their names."""
-    each = [values[i] for i in origin]
-    if name == "client" and random_test:   # a small client must not vanish into the test set
-        training = set(compress(each, _trained(rows)))
-        last = {each[i]: i for i in np.flatnonzero(rows["test"]) if each[i] not in training}
-        rows["test"][list(last.values())] = False
-    counted = np.flatnonzero(_trained(rows)) if name == "client" else range(len(each))
-    for i in (i for i in counted if each[i] is None):
-        raise BadInput(f"{name} is missing for texts[{origin[i]}]; drop such texts, or give them a value")
-    names = in_order({str(each[i]) for i in counted})
-    code = {value: i for i, value in enumerate(names)}
-    rows[name] = np.array([code.get(value or "", -1) for value in each], dtype=np.int64)
-    return tuple(names)
-
-
-def _trained(rows: Mapping[str, np.ndarray]) -> np.ndarray:
-    return ~(rows["test"] | rows.get("validation", False))
-
-
-def _encode_held_out_clients(corpus: Corpus, origin: np.ndarray, rows: dict[str, np.ndarray],
-                             clients: tuple[str, ...]) -> list[str]:
-    """Put the clients of the test and validation samples into `rows`, and return notes."""
-    files = {owner for owner in corpus.owners.values() if isinstance(owner, Path)}
-    by_file = {file: client for client, file in named_sets(files, clients)}
-    named = [corpus.owners.get(i, corpus.values["client"][i]) for i in origin]
-    owners = np.array([by_file.get(owner, owner) for owner in named], dtype=object)
-    rows[TEST_CLIENT], notes = client_codes(owners[rows["test"]], clients, "test")
-    if (held := rows.get("validation")) is not None:
-        rows["client"][held], more = client_codes(owners[held], clients, "validation")
-        notes += more
-    return notes
 
 
 def _windows(encoder: Any, texts: list[Any], context: int, end_token: bool) -> Samples:
@@ -237,4 +191,6 @@ def data_of(rows: Mapping[str, np.ndarray], tokenizer: str, notes: tuple[str, ..
         fields["test_client"] = torch.from_numpy(rows.get(TEST_CLIENT, rows["client"][rows["test"]]))
     if "validation" in rows:
         fields["is_validation"] = torch.from_numpy(rows["validation"][~rows["test"]])
+    for name in rows.keys() & ({"ids"} if "validation" in rows else {"ids", "times"}):
+        fields[name] = torch.from_numpy(rows[name][~rows["test"]])
     return source.data(rows["test"], rows.get("group", np.zeros(len(lengths), np.int64)), rows.get("client"), **fields)

@@ -89,8 +89,8 @@ class TokenSource:
         sets: list[Any] = [values for among in (~test, test) for values in (
             LazyInputs(self, np.flatnonzero(among)), torch.from_numpy(y[among]), torch.from_numpy(group[among]))]
         fields |= dict(zip(("x", "y", "group", "test_x", "test_y", "test_group"), sets, strict=True))
-        return Data(client=None if client is None else torch.from_numpy(client[~test]),
-                    kind="language" if self.labels is None else "classification", class_axis=-1, **fields)
+        fields = {"kind": "language" if self.labels is None else "classification"} | fields | {"class_axis": -1}
+        return Data(client=None if client is None else torch.from_numpy(client[~test]), **fields)
 
 
 def token_source(data: Data) -> TokenSource | None:

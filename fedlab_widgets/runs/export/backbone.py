@@ -61,7 +61,12 @@ def write_backbone(net: Pretrained, task: Task, kind: str, folder: Path) -> dict
         shutil.copyfile(file, folder / "backbone" / file.name)
     shutil.copyfile(saved_backbone.__file__, folder / "saved_backbone.py")
     context = dict(task)["context"] if is_tokenised(task) else MOST_TOKENS
-    return {"reads_images": reads_images(task), "context": context, "norm": net.norm_for(kind)}
+    return {
+        "reads_images": reads_images(task),
+        "context": context,
+        "pooling": [*net.pooling],
+        "norm": net.norm_for(kind),
+    }
 
 
 def transformed_shape(net: Pretrained, task: Task) -> list[int]:

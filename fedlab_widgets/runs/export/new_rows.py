@@ -82,7 +82,10 @@ def predict(x: Any, folder: str | Path = HERE, group: Any = None, probabilities:
 
 
 def with_pixels(x: Any, image_format: Any) -> Any:
-    """Image files, folders and PIL images, resized and scaled as in training. Other x is unchanged."""
+    """Image files, folders and PIL images, resized and scaled as in training; 8-bit arrays are scaled too."""
+    if image_format and str(getattr(x, "dtype", "")).endswith("uint8") and [*x.shape[1:]] == image_format["shape"]:
+        black, white = image_format["range"]
+        return np.asarray(x, np.float32) / (255 / (white - black)) + black
     sources = image_format and _helper("image_files").sources_in(x)
     return _helper("image_files").scaled(sources, image_format) if sources else x
 

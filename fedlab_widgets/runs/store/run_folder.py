@@ -34,12 +34,11 @@ from ...core.spec.saved_spec import BUILT_IN
 from ...core.tensor_file import Stored, loaded
 from ...core.types import Memory, State, Table
 from ...core.user_code.client_state import BytesTable
-from ...core.user_code.file_digest import file_fingerprints
 from ...experiments.experiment import SCHEMA, Experiment
 from ...parts.task import arrays
 from . import event_log, snapshot_index
 from .about import About
-from .external_files import EXTERNAL
+from .external_files import EXTERNAL, external_record
 from .folder_lock import ABOUT_WRITER, WRITER, locked, new_folder
 
 SPEC, EVENTS, SNAPSHOT, DATA, SOURCES, COLUMNS, ABOUT, BEST, INITIAL, PARENT, _ = FILES = (
@@ -75,7 +74,7 @@ class RunFolder:
         self.path.mkdir(exist_ok=True)
         if (about := About.of(by)) != About():
             self._write(ABOUT, [about.to_json().encode()])
-        if external := file_fingerprints(experiment):
+        if external := external_record(experiment):
             self._write(EXTERNAL, [json.dumps(external, indent=2).encode()])
         if isinstance(experiment.task, arrays.Arrays) and experiment.task.keep_rows:
             rows = arrays.rows_of(experiment.task)

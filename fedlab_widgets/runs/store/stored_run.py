@@ -457,12 +457,12 @@ class StoredRun:
     # What is kept in memory
 
     def _holding(self, experiment: Experiment) -> Self:
-        """This run, which from now on keeps the user's objects alive.
+        """This run, which from now on keeps the user's objects alive, and its models' revisions.
 
         Args:
-            experiment: The recorded experiment, with the user's objects in it.
+            experiment: The recorded experiment, with these in it.
         """
-        if any(isinstance(part, UserObject) for part in parts_in(experiment)):
+        if any(isinstance(part, UserObject) or part._hub_fields for part in parts_in(experiment)):
             self.experiment = experiment
         return self
 

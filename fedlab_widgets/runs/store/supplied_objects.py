@@ -21,7 +21,7 @@ from ...experiments.experiment import Experiment
 from ...parts.net.base import Net
 from ...parts.net.torch_module import TorchModule
 from ...parts.task.arrays import same_data
-from .external_files import check_unchanged
+from .external_files import check_unchanged, with_recorded_revisions
 from .named_weights import referenced, references
 from .run_folder import INITIAL, RunFolder
 
@@ -65,6 +65,7 @@ def supplied(folder: RunFolder, experiment: Experiment, given: Mapping[str, Any]
         used: The slots whose code will run. Functions still in memory are checked too, as their globals may differ.
     """
     check_slots(given)
+    experiment = with_recorded_revisions(folder.path, experiment)
     check_unchanged(folder.path, experiment if "task" in used else experiment.net, strict)
     waiting = {slot: list(value) if isinstance(value, (list, tuple)) and slot != "task" else [value]
                for slot, value in given.items() if value is not None}

@@ -27,13 +27,14 @@ from ...parts.net.torch_module import TorchModule
 from ...parts.partition.changing import in_round
 from ...parts.task.arrays import has_rows
 from ...parts.task.supervised import Supervised
+from .external_files import with_recorded_revisions
 from .placement import last_settings
 from .run_folder import SNAPSHOT, RunFolder
 
 
 def restored(folder: RunFolder, e: Experiment, checkpoint: str = SNAPSHOT) -> tuple[Plan, State]:
     """A run's plan and its state in the file `checkpoint`, on the CPU. Call it, and use them, inside `cpu_only`."""
-    events = []
+    e, events = with_recorded_revisions(folder.path, e), []
     with suppress(BadInput):   # the revision decides which state there is, but a damaged event log need not matter
         events = folder.events()
     world = cpu_world(e, events)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import html
 import re
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import ipywidgets as w
 
@@ -58,6 +58,13 @@ def offer(control: w.Dropdown, columns, found, none: bool, called: str = "none")
     called: what choosing none is called."""
     control.options = [*([(called, NOTHING)] if none else []), *((str(c), c) for c in columns)]
     control.value = found if found is not None else NOTHING if none else columns[-1]
+
+
+def offer_splits(control: w.Dropdown, columns: Sequence[Any]) -> None:
+    """Offer a random split, and one by each column as times or IDs. A value holds the reader's argument as a pair."""
+    ways = [(f"By {way}: {name}", ((f"split_by_{way.lower()}", name),)) for way in ("time", "ID") for name in columns]
+    control.options = [("Random", ()), *ways]
+    control.value = ()
 
 
 def chosen(control: w.Dropdown):

@@ -28,7 +28,7 @@ from ..kit.style import Names
 from . import data_html, guess_columns, text_table
 from .data_html import LOOK
 from .data_texts import HERE, WORDS
-from .file_chooser import FileChooser, Status, choice, chosen, offer
+from .file_chooser import FileChooser, Status, choice, chosen, offer, offer_splits
 from .photo_folder import PhotoFolder, has_photos
 
 OnTask = Callable[[Arrays, Partition | None], None]
@@ -145,13 +145,18 @@ class YourFile(w.VBox):
     def _read_photos(self, path: Path) -> bool:
         if not has_photos(path):
             return False
-        photos = PhotoFolder(path, partial(setattr, self, "edited", True))
+        photos = PhotoFolder(path, self._photo_choice)
         with self._mutex:
             self.photos = self.plan = photos
             self.choices.children, self.counts.value = photos.rows, photos.about
             self.edited, self.button.disabled, self.below.layout.display = True, False, None
             self.status.say("")
         return True
+
+    def _photo_choice(self) -> None:
+        self.edited = True
+        if self.photos is not None:
+            self.counts.value = self.photos.about
 
     def _use_photos(self, task: Arrays) -> None:
         self.uploads_in_use = []
@@ -198,9 +203,7 @@ class YourFile(w.VBox):
             self.outcome.options = [("Choose…", UNCHOSEN), *columns, ("none", NOTHING)]
             self.outcome.value = UNCHOSEN
             self.kind.value = "classification"
-            self.split.options = [("Random", ()), *((f"By {way}: {c}", ((f"split_by_{way.lower()}", c),))
-                                                    for way in ("time", "ID") for c in frame.columns)]
-            self.split.value = ()
+            offer_splits(self.split, frame.columns)
             suggested = set(guess_columns.to_leave_out(frame))
             old = tuple(self.leave_out.values())
             self.leave_out = {c: w.Checkbox(c in suggested, description=str(c), indent=False, layout=self.wide)

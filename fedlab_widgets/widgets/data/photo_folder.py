@@ -6,19 +6,23 @@ import html
 import warnings
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 import ipywidgets as w
 
+from ...core.errors import BadInput
 from ...parts.task.arrays import Arrays
 from ...parts.task.folder import from_folder
 from ...readers.images.image_files import KINDS
+from ...readers.images.image_sources import image_files_in
+from ...readers.images.photo_rows import PhotoRows
 from ...readers.images.photo_table import ENDINGS, PhotoTable, tables_in
 from ...readers.images.picture_folder import files_in
 from ...readers.images.pictures import FolderReport
 from ...readers.splits import some
 from ..kit.explain import explained
 from .data_texts import WORDS
-from .file_chooser import choice, chosen, offer
+from .file_chooser import choice, chosen, offer, offer_splits
 
 
 def has_photos(path: Path) -> bool:
@@ -32,35 +36,75 @@ class PhotoFolder:
 
     def __init__(self, path: Path, on_edit: Callable[[], None]) -> None:
         self.path = path
-        self._plain = self._read()
-        self.sensitive = choice("Sensitive attribute", {"width": "auto"})
-        self.client = choice("Client column", {"width": "auto"})
-        columns = PhotoTable(None, path).columns if len(tables_in(path)) == 1 else []
+        self._table = PhotoTable(None, path) if len(tables_in(path)) == 1 else None
+        self._plain: Arrays | None = None
+        try:
+            self._plain = self._read({})
+        except BadInput:
+            if self._table is None:  # else the folders need not name classes
+                raise
+        self._files = image_files_in([path.resolve()]) if self._table else []
+        wide = {"width": "auto"}
+        self.target, self.split = choice("Target", wide), choice("Test split", wide)
+        self.sensitive, self.client = choice("Sensitive attribute", wide), choice("Client column", wide)
+        columns = self._table.columns if self._table else []
+        offer(self.target, columns, None, none=True, called="folder names")
+        offer(self.sensitive, columns, None, none=True)
+        offer(self.client, columns, None, none=True)
+        offer_splits(self.split, columns)
+        named = {"target": self.target, "sensitive attribute": self.sensitive, "client": self.client}
         self.rows: list[w.Widget] = []
-        for name, control in {"sensitive attribute": self.sensitive, "client": self.client}.items():
-            offer(control, columns, None, none=True)
+        for name, control in (named | {"test split": self.split}).items() if columns else ():
             control.observe(lambda _: on_edit(), "value")
-            if columns:
-                self.rows.append(explained(control, WORDS[name], name=name).add_class("fl-field"))
+            self.rows.append(explained(control, WORDS[name], name=name).add_class("fl-field"))
 
     @property
     def about(self) -> str:
-        """What was read, as HTML."""
-        task = self._plain
-        classes = f"{len(task.labels):,} classes: {some(task.labels)}." if task.labels else "No class folders."
-        report = task.report
-        assert isinstance(report, FolderReport)
-        unread = [f"{name} ({why})" for name, why in report.left_out.items() if Path(name).suffix not in ENDINGS]
-        sentences = [f"{task.shape[0]:,} images.", classes, *report.notes]
-        if unread:
-            sentences.append(f"Left out: {some(unread)}.")
-        sentences.append("A pretrained model reads them, and caches their features on this machine.")
+        """What the present choices read, as HTML."""
+        try:
+            sentences = self._about_rows() if self._choices else self._about_folders()
+        except BadInput as error:
+            sentences = [f"{error}."]
+        sentences.append("A pretrained model reads the images, and caches their features on this machine.")
         return f"<p>{html.escape(' '.join(sentences))}</p>"
 
     def task(self) -> Arrays:
-        group, client = chosen(self.sensitive), chosen(self.client)
-        return self._plain if group is None and client is None else self._read(group, client)
+        return self._plain if self._plain and not self._choices else self._read(self._choices)
 
-    def _read(self, group: str | None = None, client: str | None = None) -> Arrays:
+    @property
+    def _choices(self) -> dict[str, Any]:
+        columns = {"label": chosen(self.target), "group": chosen(self.sensitive), "client": chosen(self.client)}
+        return {argument: name for argument, name in columns.items() if name is not None} | dict(self.split.value)
+
+    def _about_folders(self) -> list[str]:
+        if (task := self._plain) is None:
+            return [f"{len(self._files):,} images. Their folders name no classes, so choose a column as the target."]
+        report = task.report
+        assert isinstance(report, FolderReport)
+        sentences = [f"{task.shape[0]:,} images.", _classes(task.labels), *report.notes]
+        if unread := [f"{name} ({why})" for name, why in report.left_out.items() if Path(name).suffix not in ENDINGS]:
+            sentences.append(f"Left out: {some(unread)}.")
+        return sentences
+
+    def _about_rows(self) -> list[str]:
+        """No image is decoded for it."""
+        assert self._table is not None
+        rows = PhotoRows(self._table, self._files, self._choices, None)
+        sentences = [f"{len(rows.rows):,} of {len(self._files):,} images have a usable row."]
+        if rows.kind == "regression":
+            sentences.append("The target is a number.")
+        elif rows.labels:
+            cells = self._table.cells(rows.labels[0])
+            sentences.append(_classes(sorted({cells[row] for row in rows.rows.values()})))
+        else:
+            sentences.append(_classes(self._plain.labels if self._plain else ()))
+        signs = [] if self.split.value else rows.leak_signs().values()
+        return [*sentences, *rows.notes, *(f"{sign[0].upper()}{sign[1:]}." for sign in signs)]
+
+    def _read(self, choices: dict[str, Any]) -> Arrays:
         with warnings.catch_warnings(action="ignore"):  # the panel shows the report
-            return from_folder(self.path, group=group, client=client)
+            return from_folder(self.path, **choices)
+
+
+def _classes(names: Any) -> str:
+    return f"{len(names):,} classes: {some(names)}." if names else "No class folders."

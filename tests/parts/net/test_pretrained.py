@@ -7,6 +7,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import numpy as np
 import pandas as pd
 import pytest
 import torch
@@ -259,7 +260,7 @@ def test_whatever_needs_the_inputs_is_refused(files, refused):
 
 
 @pytest.mark.slow
-def test_each_set_gets_its_own_originals_and_the_tables_values(files, tmp_path, refused):
+def test_each_set_gets_its_own_originals_and_the_tables_values(files, tmp_path):
     tested, validated = (tiny_photos(tmp_path / name, 6, seed) for seed, name in enumerate("tv", 1))
     every = [*files, *validated, *tested]
     table = pd.DataFrame({"image": [file.stem for file in every], "tone": [*"aab" * 18][:52], "site": [*"xy"] * 26})
@@ -271,7 +272,8 @@ def test_each_set_gets_its_own_originals_and_the_tables_values(files, tmp_path, 
     assert [image.tobytes() for image in task.backbone_inputs(data).read(range(52))] == [
         Image.open(f).tobytes() for f in every
     ]
-    refused(lambda: fl.from_folder("photos", group="tone", table=table[1:]), "tone", files[0].name)
+    fewer = fl.from_folder("photos", group="tone", table=table[1:])
+    assert fewer.shape[0] == len(files) - 1 and f"day/{files[0].name}" in fewer.report.left_out
 
 
 @pytest.mark.slow
@@ -326,3 +328,77 @@ def test_regression_is_stable_even_on_nearly_equal_features():
     x = 5 + torch.linspace(0, 1, 800).view(200, 4)
     run = fl.run(fl.Experiment(task=fl.from_arrays(x, x[:, 0]), net=fl.Pretrained(nn.Identity())), progress=False)
     assert run.history.r2.iloc[-1] > -0.5
+
+
+@pytest.mark.slow
+def test_added_and_removed_samples_leave_the_others_features_on_disk(passed):
+    x = np.random.default_rng(0).normal(size=(300, 4)).astype("float32")
+    backbone = nn.Linear(4, 3)
+
+    def cached(rows):
+        restart()
+        passed.clear()
+        task = fl.from_arrays(x[rows], np.arange(300)[rows] % 2, test=0)
+        e = experiment(task, fl.Pretrained(backbone, norm=1))
+        expected = features.Features.of(e).missing
+        shards = cpu_world(e).shards
+        plain = nn.functional.normalize(backbone(torch.from_numpy(x[rows])))[shards.source]
+        assert torch.allclose(shards.x, plain, atol=1e-6) and sum(passed) == expected
+        return expected
+
+    assert [cached(slice(250)), cached(slice(270)), cached(slice(30, 300)), cached(slice(5, 290))] == [250, 20, 30, 0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("settings", "pool"),
+    [
+        ({"pooling_mode_cls_token": True}, lambda tokens: tokens[0]),
+        ({"pooling_mode": "lasttoken"}, lambda tokens: tokens[-1]),
+        (
+            {"pooling_mode_mean_tokens": True, "pooling_mode_max_tokens": True},
+            lambda tokens: torch.cat([tokens.amax(0), tokens.mean(0)]),
+        ),
+    ],
+)
+def test_a_sentence_encoder_is_pooled_as_it_declares_but_saved_specs_keep_the_mean(settings, pool, tmp_path):
+    import transformers
+
+    folder = tmp_path / "encoder"
+    tiny_model(folder, "bert")
+    (folder / "modules.json").write_text(json.dumps([{"path": "1_Pooling", "type": "sentence_transformers.Pooling"}]))
+    (folder / "1_Pooling").mkdir()
+    (folder / "1_Pooling/config.json").write_text(json.dumps(settings))
+    texts = tiny_texts(20)
+    e = experiment(fl.from_texts(texts, [0, 1] * 10, tokenizer=folder, test=0), fl.Pretrained(folder, norm=1))
+    saved = json.loads(e.to_json())
+    del saved["net"]["declared_pooling"]
+    model, tokenizer = (kind.from_pretrained(folder) for kind in (transformers.AutoModel, transformers.AutoTokenizer))
+    tokens = [model(**tokenizer(text, return_tensors="pt")).last_hidden_state[0].detach() for text in texts]
+    for each, pooling in ((e, pool), (fl.Experiment.from_json(json.dumps(saved)), lambda tokens: tokens.mean(0))):
+        shards = cpu_world(each).shards
+        expected = nn.functional.normalize(torch.stack([*map(pooling, tokens)]))[shards.source]
+        assert torch.allclose(shards.x, expected, atol=1e-5)
+
+
+@pytest.mark.slow
+def test_a_run_keeps_its_revision_of_a_model_on_the_hub(tmp_path, monkeypatch):
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_CACHE", str(tmp_path / "hub"))
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
+    repository, texts = tmp_path / "hub/models--example--encoder", tiny_texts(20)
+
+    def publish(commit, seed):
+        tiny_model(repository / "snapshots" / commit, "bert", seed=seed)
+        (repository / "refs").mkdir(exist_ok=True)
+        (repository / "refs/main").write_text(commit)
+
+    publish("a" * 40, 0)
+    e = experiment(fl.from_texts(texts, [0, 1] * 10, tokenizer="example/encoder"), fl.Pretrained("example/encoder"))
+    whole = fl.run(e, "whole", progress=False)
+    fl.run(e.changed(rounds=1), "part", progress=False)
+    expected = whole.predict(on="test").probabilities
+    publish("b" * 40, 1)
+    fl.clear_features()
+    for run in (fl.open_run("whole"), fl.open_run("part").resume(rounds=3, progress=False)):
+        assert np.allclose(run.predict(on="test").probabilities, expected, atol=1e-6)
+    assert not np.allclose(fl.run(e, "new", progress=False).predict(on="test").probabilities, expected, atol=1e-6)

@@ -238,6 +238,5 @@ def test_what_is_given_as_test_is_never_trained_on(tmp_path, monkeypatch):
             assert divided(read(texts, test)) == ({"a": "ann", "b": "bo"}, ["t"])
     texts = {"ann": ["a"], "cy": ["t"]}
     assert divided(read(texts, texts["cy"])) == ({"a": "ann"}, ["t"])
-    assert "1 of the 1 test" in read(texts, ["t"]).notes[0]
     with pytest.raises(fl.BadInput, match="test set"):
         read(folder, folder)

@@ -63,6 +63,7 @@ class Austen(TextTask):
 
     has_groups: ClassVar[bool] = True
     label = "Jane Austen"
+    _hub_fields = ("tokenizer",)
 
     context: int = Field(32, ge=8, le=128,
                          description="context length: the number of characters before the one to predict")
