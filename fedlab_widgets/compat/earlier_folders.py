@@ -36,5 +36,15 @@ def as_stored(encoded: Encoded, has_groups: bool, clients: Sequence[str] | np.nd
             rows["client"][rows["test"]] = tested
         return rows, names
 
-    rows, names = stored(encoded.rows, encoded.names)
+    rows, names = stored(encoded.rows, _as_spelled(encoded))
     return encoded._replace(rows=rows, names=names, untidy=encoded.untidy and stored(*encoded.untidy))
+
+
+def _as_spelled(encoded: Encoded) -> Names:
+    """Classes and clients keep their folders' Unicode form and spaces, unless two names were merged."""
+    names = dict(encoded.names)
+    for column, given in encoded.untidy[1].items() if encoded.untidy else ():
+        spellings = {clean(name): name for name in given}
+        if len(spellings) == len(given):
+            names[column] = tuple(spellings.get(name, name) for name in names[column])
+    return names

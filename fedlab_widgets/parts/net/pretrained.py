@@ -77,6 +77,7 @@ class Pretrained(Net):
 
     declared_pooling: bool = Field(
         True,
+        title="declared pooling",
         description="pool a text's tokens as the model's files declare; earlier versions always took their mean",
     )
 

@@ -208,7 +208,8 @@ def _rows_of_table(folder: Path, given: Mapping[str, Any], kind: str | None) -> 
     from ...readers.images.photo_table import PhotoTable, tables_in
 
     has_parquet = folder.is_file() or any(map(has_images, folder.rglob("*.parquet")))
-    if given["table"] is None and {*named} <= {"label", "client"} and (has_parquet or not tables_in(folder)):
+    may_be_own_columns = given["table"] is None and {*named} <= {"label", "client"}
+    if may_be_own_columns and (has_parquet or not tables_in(folder) or not image_sources.image_files_in([folder])):
         return None
     if has_parquet:
         raise BadInput(f"{named[-1]} and table need image files; for Parquet files, use fl.from_datasets")

@@ -175,7 +175,8 @@ def _samples(
         client = np.array(column, dtype=object)[~gaps]
     group = None if planned.group is None else values.pop().each
     target = np.column_stack([each.each for each in values]).astype(float) if more_outcomes else values[0].each
-    index = np.array(frame.index[~gaps], np.int64) if planned.validation_rows is frame else None
+    positions = frame.index[~gaps]
+    index = np.array(positions, np.int64) if planned.validation_rows is frame else None
     return SampleTable(x[~gaps], target if "outcome" in roles else None, group=group, index=index).of_client(client)
 
 

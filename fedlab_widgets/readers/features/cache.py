@@ -69,7 +69,7 @@ class SampleCache:
         rows = [self._stored_row(digest) for digest in digests]
         missing = np.flatnonzero([row is None for row in rows])
         if len(missing):
-            new = [digests[i] for i in missing]
+            new = [digests[i] for i in missing.tolist()]
             computed = self._store(new, partial(compute, missing)) if is_written else compute(missing)
             for position, row in zip(missing, computed, strict=True):
                 rows[position] = row
@@ -78,7 +78,7 @@ class SampleCache:
     @cached_property
     def _index(self) -> dict[bytes, tuple[str, int]]:
         """The block and row of each sample. A list is trusted only if it gives its block's name."""
-        index = {}
+        index: dict[bytes, tuple[str, int]] = {}
         for file in sorted(path_of("").parent.glob(f"*{self._suffix}")):
             with suppress(OSError, ValueError):
                 digests = [*map(bytes.fromhex, file.read_text("ascii").split())]

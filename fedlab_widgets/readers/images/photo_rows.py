@@ -72,6 +72,8 @@ class PhotoRows:
         used.drop(self._repetitions(named_files, used.mask), "it repeats an earlier row")
         self.rows = {file: row for row, file in enumerate(named_files) if file and used.mask[row]}
         self.notes = [*role_columns.left_out_sentences(used.dropped), *table.notes, *split_notes]
+        if not self.rows:
+            raise BadInput(f"no row of the table can be used. {' '.join(self.notes)} Fill these cells")
 
     def filled(self, samples: SampleTable, files: Sequence[Path]) -> SampleTable:
         """The samples of these files with their rows' values."""

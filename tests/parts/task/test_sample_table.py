@@ -251,3 +251,11 @@ def test_pixels_of_8_bits_are_scaled_like_their_files(folder, tmp_path):
     run, files = fl.run(e, tmp_path / "run", progress=False), sorted((folder / "photos").rglob("*.png"))[:5]
     pixels = np.stack([Image.open(file) for file in files])[:, None]
     assert run.predict(pixels) == pytest.approx(run.predict(files), rel=1e-5)
+
+
+def test_folder_names_keep_their_spelling_because_stored_runs_have_it(tmp_path):
+    names = ("Zu\u0308rich", "two  spaces")
+    for i in range(12):
+        (place := tmp_path / names[i % 2]).mkdir(exist_ok=True)
+        Image.new("L", (2, 2), i).save(place / f"{i}.png")
+    assert fl.from_folder(tmp_path, favourable="Zürich").labels == names
