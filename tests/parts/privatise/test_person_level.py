@@ -155,7 +155,7 @@ def test_what_protects_less_than_a_person_says_so(refused, tmp_path):
     e = experiment(**{"local.noise_multiplier": 1})
     for kind, change in {
         NOT_PERSONS: {"local.unit": "sample"},
-        SEVERAL_CLIENTS: {"partition": fl.IID(clients=3)},
+        SEVERAL_CLIENTS: {"partition": fl.IID(clients=3), "task.whole_persons": False},
     }.items():
         for source in (e.changed(**change), fl.run(e.changed(**change), tmp_path / kind, progress=False)):
             (guarantee,) = fl.privacy_guarantees(source)
