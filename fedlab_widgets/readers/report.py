@@ -23,6 +23,10 @@ class Report:
 REPORTS: dict[str, Report] = {}   # of the tasks that this process made, by fingerprint
 
 
+def as_sentence(note: str) -> str:
+    return f"{note[:1].upper()}{note[1:].removesuffix('.')}."
+
+
 def warn_user(title: str, notes: Iterable[str]) -> None:
     """Warn of each note on a dataset, at the line of the user's code that has called the reader."""
     level, frame = 1, inspect.currentframe()

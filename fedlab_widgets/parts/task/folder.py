@@ -21,7 +21,7 @@ from ...readers.images import image_sources
 from ...readers.images.image_parquet import has_images
 from ...readers.images.photos import DIGESTS, Photo
 from ...readers.images.pictures import Pictures, ReadOptions, in_folder_order
-from ...readers.report import REPORTS, warn_user
+from ...readers.report import REPORTS, as_sentence, warn_user
 from ...readers.samples.sample_keys import is_given
 from ...readers.samples.sample_table import SampleTable
 from ...readers.samples.splitting import Splitting
@@ -299,8 +299,8 @@ def _report(made: TableTask, found: Pictures, rows: PhotoRows | None) -> None:
         left_out.pop(rows.file_name, None)
     elif _files(found):
         left_out |= dict.fromkeys(tables, UNUSED_TABLE)
-    others = [*(rows.notes if rows else ()), *made.notes]
-    notes = [*found.notes, *(f"{note[0].upper()}{note[1:].removesuffix('.')}." for note in others)]
+    others = dict.fromkeys([*(rows.notes if rows else ()), *made.notes])
+    notes = [*found.notes, *map(as_sentence, others)]
     samples = made.split.samples
     clients = [*made.names.get("client", ())] or None
     is_given_set = found.test is not None or made.split.has_named_test_set

@@ -22,7 +22,7 @@ from ...disparity.names import NO, YES
 from ...disparity.pid import MOST_GROUPS
 from ...readers import splits
 from ...readers.samples.leaks import column_signs, has_windows, leak_note
-from ...readers.samples.sample_keys import is_given
+from ...readers.samples.sample_keys import is_given, spelling_notes
 from ...readers.tables import client_tables, party_tables, role_columns, table_schema
 from ...readers.tables.frame_columns import Kind, Values, counts_rows, gaps_of, kind_of, learnt_of, values_of
 from ...readers.tables.frame_report import FrameReport
@@ -210,6 +210,7 @@ def plan(
                 notes.append(signs[key])
                 by[key] = False
     by |= {key: how[used.mask] for key, how in given.items()}
+    notes += spelling_notes(by["split_by_id"]) if "split_by_id" in given else ()
 
     trained = holder if mask is None or holder is None else values_of(columns["client"][used.mask & ~mask])
     report = FrameReport(

@@ -64,7 +64,7 @@ def frame_task(
     splitting = Splitting(test, validation, by_time, by_id, unlabelled=False)
     arguments = Arguments(name, keep_rows, splitting, options, choices.get("favourable"), scale_targets)
     task, _, _, notes = table_task(_table(planned, x), arguments)
-    warn_user(name, notes)
+    warn_user(name, (note for note in notes if note not in planned.report.notes))
     if planned.join:
         is_test = task._test_mask().numpy()[: len(x)]
         planned.join.check_split(planned.rows, is_test, [table for _, table in test_tables])

@@ -14,6 +14,7 @@ import pandas as pd
 from ...core.errors import BadInput
 from .. import splits
 from ..samples.leaks import column_signs
+from ..samples.sample_keys import spelling_notes
 from ..samples.sample_table import SampleTable, declared_order
 from ..tables import role_columns
 from ..tables.frame_columns import gaps_of, values_of
@@ -38,7 +39,7 @@ class PhotoRows:
         rows: The row of each image that is used.
         labels: The columns with the targets; none if the folders are the classes.
         kind: The kind of task, unless the values of one label column are still to decide it.
-        notes: Sentences for the report.
+        notes: What the user must be told.
         file_name: That of the table, unless it is a frame.
         names_clients: Whether a column gives the clients.
     """
@@ -72,6 +73,8 @@ class PhotoRows:
         used.drop(self._repetitions(named_files, used.mask), "it repeats an earlier row")
         self.rows = {file: row for row, file in enumerate(named_files) if file and used.mask[row]}
         self.notes = [*role_columns.left_out_sentences(used.dropped), *table.notes, *split_notes]
+        if isinstance(ids := self._keys["split_by_id"], pd.DataFrame):
+            self.notes += spelling_notes(ids[used.mask])
         if not self.rows:
             raise BadInput(f"no row of the table can be used. {' '.join(self.notes)} Fill these cells")
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -52,9 +53,15 @@ def with_keys(table: SampleTable, by_time: Any, by_id: Any, as_earlier: bool = F
         spellings = {value: clean(value) if isinstance(value, str) else value for value in column.unique()}
         if any(value != spelling for value, spelling in spellings.items()):
             ids[name] = column.map(spellings).astype(object)
-        table = table.noting(*alike(name if isinstance(name, str) else "split_by_id", spellings.values()))
+    table = table.noting(*spelling_notes(ids))
     ranks = _ranks(ids)
     return replace(table, id=_numbered_by_position(ranks) if by_id is True and not as_earlier else ranks)
+
+
+def spelling_notes(ids: pd.DataFrame) -> Iterator[str]:
+    """Warnings about IDs that may be one person's, such as "P7" and "p7"."""
+    for name, column in _text_columns(ids).items():
+        yield from alike(name if isinstance(name, str) else "split_by_id", column.dropna().unique())
 
 
 def _numbered_by_position(ids: np.ndarray) -> np.ndarray:

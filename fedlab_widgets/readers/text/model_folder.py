@@ -80,8 +80,8 @@ def repository_of(name: str) -> tuple[str, str | None]:
     >>> repository_of("google/vit-base-patch16-224@3f49326")
     ('google/vit-base-patch16-224', '3f49326')
     """
-    repository, _, revision = name.partition("@")
-    return repository, revision or None
+    repository, _, commit = name.partition("@")
+    return repository, commit or None
 
 
 def commit_of(name: str) -> str:

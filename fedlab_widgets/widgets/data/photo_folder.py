@@ -19,6 +19,7 @@ from ...readers.images.photo_rows import PhotoRows
 from ...readers.images.photo_table import ENDINGS, PhotoTable, tables_in
 from ...readers.images.picture_folder import files_in
 from ...readers.images.pictures import FolderReport
+from ...readers.report import as_sentence
 from ...readers.splits import some
 from ..kit.explain import explained
 from .data_texts import WORDS
@@ -99,7 +100,7 @@ class PhotoFolder:
         else:
             sentences.append(_classes(self._plain.labels if self._plain else ()))
         signs = [] if self.split.value else rows.leak_signs().values()
-        return [*sentences, *rows.notes, *(f"{sign[0].upper()}{sign[1:]}." for sign in signs)]
+        return [*sentences, *map(as_sentence, (*rows.notes, *signs))]
 
     def _read(self, choices: dict[str, Any]) -> Arrays:
         with warnings.catch_warnings(action="ignore"):  # the panel shows the report

@@ -63,7 +63,7 @@ class Lab(w.VBox):
     `ipywidgets.link`. `control` and `view` give single parts of the lab for your own layout.
 
     Args:
-        experiment: The initial settings. Defaults to `fl.Experiment()`.
+        experiment: The initial settings. Defaults to those of the lab that it replaces, or else `fl.Experiment()`.
         out: The folder in which runs are saved. Defaults to `./runs`.
         device: The initial device. Defaults to a GPU if one is available.
         name: A lab replaces the earlier lab of the same name or, without a name, the one that the same cell created.

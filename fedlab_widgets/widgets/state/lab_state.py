@@ -119,7 +119,6 @@ class LabState(traitlets.HasTraits):
         self.branching = Branching(self)
         self.error: BaseException | None = None
         self._depth = 0
-        self._given_task = settings.experiment.task  # what the user's variable `task` stands for in Show code
         self._situation: tuple[object, ...] = ()
         self._trained_live: Experiment | None = None  # the settings when a live lab last looked
         settings.observe(self._settings_changed, "revision")
@@ -203,7 +202,6 @@ class LabState(traitlets.HasTraits):
                 raise BadInput(f"{path} is fixed at {value!r:.60} in this lab; keep that value, or create another lab")
         with self.changing():
             self.settings.assign(e)
-            self._given_task = e.task
 
     def skip_live_run(self) -> None:
         """Give up a live lab's run of the present settings, because something else is trained instead."""
@@ -220,10 +218,11 @@ class LabState(traitlets.HasTraits):
             before = self.settings.choices if self.is_edited else None
             self._set_selection(selection)
             if with_settings and selection is not None:
-                if isinstance(selection, RunEntry):
-                    self.show_settings(selection, selection.experiment)
-                else:
-                    self.settings.restore(selection.choices)
+                with self.settings.recalling():
+                    if isinstance(selection, RunEntry):
+                        self.show_settings(selection, selection.experiment)
+                    else:
+                        self.settings.restore(selection.choices)
                 self.settings.last = ""
                 self.replaced = before
                 self._trained_live = self.settings.experiment
@@ -291,7 +290,7 @@ class LabState(traitlets.HasTraits):
                 code = self.branching.code(entry)
             else:
                 code = as_python(e if _differ(e, self.settings.experiment) else self.settings.experiment)
-            if run and (names := outdated_names(e, self._given_task)):
+            if run and (names := outdated_names(e, self.settings.given_task)):
                 note = f"# This run used an earlier version of {', '.join(names)}. Define that again to reproduce it."
                 return f"{on_one_line(note)}\n{code}"
             return code

@@ -216,7 +216,8 @@ def test_an_id_in_two_spellings(read, folder):
 
     assert len(read_with("P7\u200b ")[0].load().ids.unique()) == N // 4
     task, said = read_with("p7")
-    assert len(task.load().ids.unique()) == N // 4 + 1 and any("'p7'" in text and "'P7'" in text for text in said)
+    assert len(task.load().ids.unique()) == N // 4 + 1 and sum(text.count("'p7'") for text in said) == 1
+    assert read not in WITH_CELLS or "'p7'" in task.report.text()  # which the lab shows
 
 
 @pytest.mark.parametrize("read", WITH_CELLS)

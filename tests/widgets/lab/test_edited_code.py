@@ -191,3 +191,7 @@ def test_a_run_with_other_class_weights_is_compared_and_its_code_says_so(cell, l
     shown = state.code()
     state.select(first)
     assert state.code().partition("\n")[2] == shown
+    lab.experiment = lab.experiment.changed(seed=1)
+    assert started(lab).experiment.task == second.experiment.task
+    lab.form.experiment = first.experiment
+    assert started(lab).experiment.task == first.experiment.task

@@ -5,6 +5,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.engine.samples.features import lacks_features
+from fedlab_widgets.widgets.data.photo_folder import PhotoFolder
 from fedlab_widgets.widgets.lab import backbone_notice
 from fedlab_widgets.widgets.lab.client_samples import sample_sections
 from fedlab_widgets.widgets.state.settings.main_controls import FILE
@@ -54,3 +55,16 @@ def test_own_data_bring_a_backbone_that_leaves_with_them(shown, screen, tmp_path
     assert s.set(task=task.name).net == e.net and s.lab.experiment.task == task
     with pytest.raises(fl.BadInput, match=r"net\.of"):
         fl.wish("use LoRA", e)
+
+
+def test_the_columns_of_a_table_beside_photos_are_offered(tmp_path):
+    files = tiny_photos(tmp_path / "photos" / "scans")
+    table = pd.DataFrame({"image": [file.name for file in files], "ill": [*"nyy" * 14][:40], "sex": [*"fm"] * 20})
+    table.assign(patient=[f"P{i // 4}" for i in range(39)] + ["p9"]).to_csv(tmp_path / "photos/labels.csv", index=False)
+    panel = PhotoFolder(tmp_path / "photos", lambda: None)
+    panel.target.value, panel.sensitive.value = "ill", "sex"
+    assert "split_by_id" in panel.about
+    panel.split.label = "By ID: patient"
+    assert "split_by_id" not in panel.about and "p9" in panel.about
+    with pytest.warns(UserWarning, match="p9"):
+        assert panel.task() == fl.from_folder(tmp_path / "photos", label="ill", group="sex", split_by_id="patient")

@@ -3,6 +3,7 @@
 import itertools
 import random
 
+import numpy as np
 import pytest
 
 import fedlab_widgets as fl
@@ -125,6 +126,19 @@ def test_a_private_method_replaces_the_users_mechanism_until_it_leaves(method, m
     without = settings.copy()
     choose(without, "privatise", "")
     assert not without.experiment.is_private
+    choose(settings, "method", "fedavg")
+    assert settings.experiment == before
+
+
+@pytest.mark.parametrize("method", ["dp-sgd-local", "dp-fedavg"])
+def test_edits_of_a_mechanism_stay_under_a_private_method_or_return_after_it(method):
+    task = fl.from_arrays(np.eye(60), np.arange(60) % 2, split_by_id=np.arange(60) // 2)
+    settings = chosen(fl.Experiment(task=task, partition=fl.IID(clients=2)), ("privatise", "private_sgd"))
+    assert not settings.submit({"local.unit": "person", "local.delta": 1e-7, "local.lr": 0.03})
+    before = settings.experiment
+    choose(settings, "method", method)
+    e = settings.experiment
+    assert (e.privatise or e.local).delta == 1e-7 and (e.privatise or e.local.unit == "person")
     choose(settings, "method", "fedavg")
     assert settings.experiment == before
 

@@ -33,8 +33,8 @@ class Choice:
         key: That of the control, or the path.
         is_edit: Whether the key is a path. A control's value brings the settings that it needs; an edit is literal.
         owner: For an edit, the class of the part whose field it set.
-        is_covered: Whether a later method has set the same menu. The choice then applies before the method, and shows
-            again when that leaves.
+        is_covered: Whether a later method has set the same menu or field. The choice then applies before the method,
+            and shows again when that leaves.
     """
 
     key: str

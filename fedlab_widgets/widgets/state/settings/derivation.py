@@ -22,8 +22,9 @@ from .main_controls import controls
 from .trial import Changes, slot_of, tried
 
 SETTING_PARTS, SETTING_FIELDS, METHOD_PARTS, FIELDS = "setting parts", "setting fields", "method parts", "fields"
+COVERED_FIELDS = "covered fields"
 BESIDE_METHOD = ("aggregate", "fairness", "encode", "privatise")  # the menus that a method may set
-# The keys of controls, and between them the four kinds of edits.
+# The keys of controls, and between them the five kinds of edits.
 STAGES = (
     "task",
     SETTING_PARTS,
@@ -31,6 +32,7 @@ STAGES = (
     "clients",
     SETTING_FIELDS,
     *(Choice(key, None, is_covered=True).stage for key in BESIDE_METHOD),
+    COVERED_FIELDS,
     "method",
     METHOD_PARTS,
     *BESIDE_METHOD,
@@ -135,13 +137,21 @@ def _not_superseded(earlier: Sequence[Choice], later: Sequence[Choice]) -> list[
 
 
 def _remaining(old: Sequence[Choice], new: Sequence[Choice], before: Experiment, after: Experiment) -> Iterator[Choice]:
-    """The older choices that are not overruled. A method only covers those of other menus."""
+    """The older choices that are not overruled. A method only covers them, so that they return when it leaves."""
     has_method = any(each.key == "method" for each in new)
     for choice in old:
-        if not _is_overruled(choice, new, before, after):
-            yield choice
-        elif has_method and not choice.is_edit and choice.key in BESIDE_METHOD:
+        is_overruled = _is_overruled(choice, new, before, after)
+        if has_method and _may_be_covered(choice) and (is_overruled or choice.is_edit and not choice.applies_to(after)):
             yield replace(choice, is_covered=True)
+        elif not is_overruled:
+            yield choice
+
+
+def _may_be_covered(choice: Choice) -> bool:
+    """The model is left out, since a method only wraps it."""
+    if choice.is_edit:
+        return not choice.replaces_part and slot_of(choice.key) != "net"
+    return choice.key in BESIDE_METHOD
 
 
 def _is_overruled(old: Choice, new: Sequence[Choice], before: Experiment, after: Experiment) -> bool:
@@ -157,7 +167,7 @@ def _last_stage(choice: Choice) -> int:
     if not choice.is_edit:
         return STAGES.index(choice.stage)
     if not choice.replaces_part:
-        return STAGES.index(FIELDS)
+        return STAGES.index(COVERED_FIELDS if choice.is_covered else FIELDS)
     return STAGES.index(SETTING_PARTS if choice.key in ("task", "partition") else METHOD_PARTS)
 
 
@@ -213,13 +223,15 @@ def _stage(
 ) -> tuple[list[Choice], Changes]:
     """The choices that a stage applies to an experiment, and their changes."""
     parts = [each for each in choices if each.replaces_part and each not in applied]
-    fields = [each for each in choices if each.is_edit and not each.replaces_part]
+    fields = [each for each in choices if each.is_edit and not (each.replaces_part or each.is_covered)]
     if stage == SETTING_PARTS:
         edits = [each for each in parts if _is_setting(each, e, fixed)]
     elif stage == METHOD_PARTS:
         edits = parts
     elif stage == SETTING_FIELDS:  # a method may move them, as one that wraps the model does
         edits = [each for each in fields if slot_of(each.key) in SETTING_SLOTS and each.applies_to(e)]
+    elif stage == COVERED_FIELDS:
+        edits = [each for each in choices if each.is_edit and each.is_covered and each.applies_to(e)]
     elif stage == FIELDS:
         edits = [each for each in fields if each.applies_to(e)]
     else:

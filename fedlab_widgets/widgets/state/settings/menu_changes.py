@@ -22,7 +22,7 @@ from .choices import Choice
 from .dataset_changes import dataset_changes
 from .main_controls import clients_path, controls, privacy_part, sampling
 from .menu_entries import entry_of, place_of
-from .method_changes import is_scenario, kept_budget, method_changes
+from .method_changes import is_scenario, kept_guarantee, method_changes
 from .shared_numbers import chosen_part, kept_numbers
 from .trial import DATA, USUAL, Changes, beside, tried
 
@@ -55,7 +55,7 @@ def changes_for(choice: Choice, e: Experiment, fixed: Mapping[str, Any]) -> Chan
 
 
 def _method(e: Experiment, entry: str, fixed: Mapping[str, Any]) -> Changes:
-    """A private method replaces the user's mechanism, even if that stands in another slot, and takes over its ε."""
+    """A private method replaces the user's mechanism, even if that stands in another slot, and takes over its terms."""
     changes = method_changes(e, entry)
     own = privacy_part(BOOK[entry].experiment) if entry in BOOK else ("", None)
     at, mechanism = privacy_part(e)
@@ -63,7 +63,7 @@ def _method(e: Experiment, entry: str, fixed: Mapping[str, Any]) -> Changes:
         removal = _removal(e, "privatise")
         if bare := tried(e, removal, fixed)[0]:
             changes = removal | method_changes(bare, entry)
-    return changes if is_scenario(entry) else changes | kept_budget(e, changes)
+    return changes if is_scenario(entry) else changes | kept_guarantee(e, changes)
 
 
 def _partition(e: Experiment, entry: str | Part, fixed: Mapping[str, Any]) -> Changes:

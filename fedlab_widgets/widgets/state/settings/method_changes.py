@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ....core.spec.auto import as_written
 from ....core.spec.part import Part
+from ....core.spec.spec_text import non_default_fields
 from ....experiments.editing import replace
 from ....experiments.experiment import Experiment, Unchecked
 from ....experiments.methods.algorithm import as_method
@@ -19,6 +20,8 @@ from .main_controls import privacy_part, target_epsilon
 from .trial import Changes, slot_of
 from .user_code import OWN
 from .ways_out import unchecked
+
+TERMS = ("delta", "unit", "secret_noise")  # of a guarantee, besides ε
 
 
 def is_scenario(name: str) -> bool:
@@ -45,15 +48,18 @@ def method_changes(e: Experiment, name: str) -> Changes:
     return {slot: part for slot, part in _other_menus(e).items() if slot not in taken} | changes
 
 
-def kept_budget(e: Experiment, changes: Changes) -> Changes:
-    """A private method takes over the user's ε, as an entry of the Privacy menu does."""
-    budget = target_epsilon(e)
-    if not changes or budget is None or is_method(e.name) and budget == target_epsilon(BOOK[e.name].experiment):
+def kept_guarantee(e: Experiment, changes: Changes) -> Changes:
+    """A private method takes over the terms that the user has set, such as ε and the unit, as far as it has them."""
+    mechanism = privacy_part(e)[1]
+    if mechanism is None or not changes or (new := unchecked(e, changes)) is None:
         return {}
-    new = unchecked(e, changes)
-    if new is None or target_epsilon(new) in (None, budget):
-        return {}
-    return {f"{privacy_part(new)[0]}.epsilon": budget}
+    path, successor = privacy_part(new)
+    of_recipe = dict(privacy_part(BOOK[e.name].experiment)[1] or {}) if is_method(e.name) else {}
+    terms = {name: value for name, value in non_default_fields(mechanism) if name in TERMS}
+    if target_epsilon(new) is not None:  # even a default ε is on the screen, and so must stay
+        terms["epsilon"] = target_epsilon(e)
+    kept = {name: value for name, value in terms.items() if value not in (None, of_recipe.get(name))}
+    return {f"{path}.{name}": kept[name] for name, value in successor or () if kept.get(name, value) != value}
 
 
 def _without_former_recipe(e: Experiment, setting: Experiment) -> Changes:

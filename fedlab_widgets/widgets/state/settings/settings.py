@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -14,12 +15,12 @@ from ....core.language import translate
 from ....core.spec.part import Part
 from ....core.user_code.user_objects import known, map_objects
 from ....experiments.experiment import Experiment
-from ....experiments.supplied import supplied_in
+from ....experiments.supplied import is_supplied, supplied_in
 from .choices import Choice
 from .derivation import Choices, Refusal, have_same_entries
 from .main_controls import PART_MENUS, controls
 from .trial import Changes, tried
-from .user_code import CODE_SLOTS, current_version, listed_version, menu_key
+from .user_code import CODE_SLOTS, current_version, listed_version, menu_key, with_current_task
 
 if TYPE_CHECKING:
     from .verdict import Verdict
@@ -43,6 +44,7 @@ class Settings(traitlets.HasTraits):
         revision: Counts the changes, including those that leave the experiment equal.
         awaited_data: The entry of the Dataset menu whose file or download is not there yet.
         complete_input: Applies such data, or raises BadInput. The form that asks for them sets it.
+        given_task: The task that the user has given last, for which Show code writes `task`.
         last: The key of the control that was used last.
     """
 
@@ -58,7 +60,8 @@ class Settings(traitlets.HasTraits):
         self.fixed = dict(fixed or {})
         self.waiting: dict[str, Refusal] = {}
         self.complete_input: Callable[[], None] = lambda: None
-        self.last = ""
+        self.last, self.given_task = "", start.task
+        self._is_recalling = False
         self._held: dict[str, Sequence[Choice]] = {}  # the choices behind `waiting`
         self._supplied: dict[str, Part] = {}  # by menu key, so that the user can switch back
         self._checked: tuple[Experiment, Verdict] | None = None
@@ -68,6 +71,7 @@ class Settings(traitlets.HasTraits):
         """Settings with the same choices, on which others can be tried."""
         other = Settings(self.experiment, self.fixed)
         other.choices, other._checked, other._supplied = self.choices, self._checked, dict(self._supplied)
+        other.given_task = self.given_task
         return other
 
     def make(
@@ -127,9 +131,19 @@ class Settings(traitlets.HasTraits):
             self.awaited_data = ""
             self._take(choices)
 
+    @contextmanager
+    def recalling(self) -> Iterator[None]:
+        """The settings that are loaded in here are those of an earlier run, whose task the user has not just given."""
+        was_recalling, self._is_recalling = self._is_recalling, True
+        try:
+            yield
+        finally:
+            self._is_recalling = was_recalling
+
     def assign(self, e: Experiment) -> None:
         """Make exactly this experiment the present one. If it is an edit of that, the earlier choices stay choices."""
         with self.mutex:
+            self.last = ""
             explained = (each for each in self._explanations(e) if self._followed(each)[0] == e)
             self.restore(next(explained, None) or Choices(e, fixed=self.fixed))
 
@@ -176,7 +190,8 @@ class Settings(traitlets.HasTraits):
             self.complete_input()
             if self.awaited_data:
                 raise BadInput(translate("The chosen data are not loaded yet."))
-        self._take_code(map_objects(self.experiment, current_version))  # unlocked, as it refreshes every open form
+        e = with_current_task(self.experiment, self.given_task)
+        self._take_code(map_objects(e, current_version))  # unlocked, as it refreshes every open form
         return self.experiment
 
     def refresh(self) -> str:
@@ -226,6 +241,8 @@ class Settings(traitlets.HasTraits):
                 self._take(Choices(new, fixed=self.fixed))
 
     def _publish(self, e: Experiment) -> None:
+        if self.experiment and e.task != self.experiment.task and is_supplied(e.task) and not self._is_recalling:
+            self.given_task = e.task
         for part in filter(None, map(supplied_in, e.draft().values())):
             self._supplied[menu_key(part)] = part
         with self.hold_trait_notifications():

@@ -45,6 +45,14 @@ def current_version(part: UserObject) -> UserObject:
     return part.refreshed()
 
 
+def with_current_task(e: Experiment, given: Task) -> Experiment:
+    """The experiment with the task that the user has given last, if that has the same samples and another loss."""
+    own, latest = dict(e.task), dict(given)
+    has_same_samples = "sha256" in own and own["sha256"] == latest.get("sha256")
+    is_outdated = has_same_samples and own.get("objective") != latest.get("objective")
+    return e.model_copy(update={"task": given}) if is_outdated else e
+
+
 def _with_settings(new: UserObject, old: UserObject) -> UserObject:
     """A redefinition with the settings of the old part, except for keywords that it no longer has."""
     names = {*type(new).model_fields, *(new.keyword_values if isinstance(new, UserFunction) else ())}
