@@ -218,10 +218,10 @@ class LabState(traitlets.HasTraits):
             before = self.settings.choices if self.is_edited else None
             self._set_selection(selection)
             if with_settings and selection is not None:
-                with self.settings.recalling():
-                    if isinstance(selection, RunEntry):
-                        self.show_settings(selection, selection.experiment)
-                    else:
+                if isinstance(selection, RunEntry):
+                    self.show_settings(selection, selection.experiment)
+                else:
+                    with self.settings.recalling():
                         self.settings.restore(selection.choices)
                 self.settings.last = ""
                 self.replaced = before
@@ -269,13 +269,14 @@ class LabState(traitlets.HasTraits):
 
     def show_settings(self, entry: RunEntry, e: Experiment) -> None:
         """Put the settings that a run had in some round into the controls."""
-        if entry.choices and e == entry.experiment and entry.choices.fixed == self.settings.fixed:
-            self.settings.restore(entry.choices)
-            if not _differ(e, self.settings.experiment):
-                return
-        if e.name.endswith("-baseline"):  # that name is in no menu
-            e = e.changed(name=method_name(settings_of(json.loads(e.to_json()))))
-        self.settings.load(e)
+        with self.settings.recalling():
+            if entry.choices and e == entry.experiment and entry.choices.fixed == self.settings.fixed:
+                self.settings.restore(entry.choices)
+                if not _differ(e, self.settings.experiment):
+                    return
+            if e.name.endswith("-baseline"):  # that name is in no menu
+                e = e.changed(name=method_name(settings_of(json.loads(e.to_json()))))
+            self.settings.load(e)
 
     def code(self) -> str:
         """The Python for the subject: a run with its branches, the curves, or settings that have not been trained."""
