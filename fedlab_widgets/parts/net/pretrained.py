@@ -78,6 +78,7 @@ class Pretrained(Net):
     declared_pooling: bool = Field(
         True,
         title="declared pooling",
+        json_schema_extra=OMIT_DEFAULT,
         description="pool a text's tokens as the model's files declare; earlier versions always took their mean",
     )
 
