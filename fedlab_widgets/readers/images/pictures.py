@@ -72,13 +72,13 @@ class Pictures:
         said = [f"{rows:,} samples of {shape[0]:,} values are used." if len(shape) == 1 else
                 f"{rows:,} images are used, {shape[1]} × {shape[2]} pixels, "
                 f"{'greyscale' if shape[0] == 1 else 'in colour'}.", *self.facts]
-        if classes:
-            shown = [*map(repr, classes[:SOME_CLASSES]), *["…"] * (len(classes) > SOME_CLASSES)]
-            said.append(f"The {len(classes):,} classes are {', '.join(shown)}.")
         if self.test is not None:
             said.append(f"{self.test.sum():,} of them are the predefined test set.")
         if self.client is not None and (clients := len(set(self.client) - {""})) > 1:
             said.append(f"They belong to {clients:,} clients.")
+        if classes:
+            shown = [*map(repr, classes[:SOME_CLASSES]), *["…"] * (len(classes) > SOME_CLASSES)]
+            said.append(f"The {len(classes):,} classes are {', '.join(shown)}.")
         by_reason: dict[str, list[str]] = {}
         for name, reason in self.left_out.items():
             by_reason.setdefault(reason, []).append(name)
