@@ -33,8 +33,9 @@ def with_stored_split(e: Experiment, out: Path) -> Experiment:
     for spec in specs_below(out):
         with suppress(OSError, ValueError, LookupError, TypeError):   # damage is reported when the run is opened
             stored = json.loads(spec.read_bytes())["task"]
-            if _same_input(e.task, stored, spec.parent):
-                task = _as_stored(e.task, stored)
+            task = e.task._as_read_for(stored.get("sha256", ""))
+            if _same_input(task, stored, spec.parent):
+                task = _as_stored(task, stored)
                 return e if task is e.task else e.changed(task=task)
     return e
 

@@ -123,6 +123,10 @@ class Task(LegacyTask):
         """What is known about the outputs that the task expects of a model."""
         return OutputSpec(logits=self.by_cross_entropy)
 
+    def _as_read_for(self, sha256: str) -> Task:
+        """The task that an earlier version made of the same input, if that has this fingerprint; else this one."""
+        return self
+
     @property
     def _own_loss_name(self) -> str:
         """How the methods text names a loss that the user has passed; empty for the default loss."""

@@ -117,13 +117,18 @@ class Datasets(UserObject, Supervised):
         objective = self.objective and self.objective.refreshed()
         return task if objective is self.objective else task.model_copy(update={"objective": objective})
 
+    def _as_read_for(self, sha256: str) -> Datasets:
+        if sha256 != self.sha256 and self.available and (read := self.value.request.as_earlier):
+            with suppress(BadInput), warnings.catch_warnings(action="ignore"):
+                if (earlier := read()).sha256 == sha256:
+                    return earlier
+        return self
+
     def restored(self, given: Any, strict: bool = True) -> Self:
         if not isinstance(given, Datasets):
             raise BadInput(f"task is a {type(given).__name__}. Pass the result of fl.from_datasets(...), called as it "
                            "was for this run.")
-        if given.sha256 != self.sha256 and (earlier := given.value.request.as_earlier):
-            with suppress(BadInput), warnings.catch_warnings(action="ignore"):
-                given = found if (found := earlier()).sha256 == self.sha256 else given
+        given = given._as_read_for(self.sha256)
         # A run keeps the rules that it began with.
         kept = ["disjoint_test", "stratified", "scaling_follows_model", "whole_persons"]
         if not self.stratified:

@@ -260,3 +260,17 @@ def test_folder_names_keep_their_spelling_because_stored_runs_have_it(tmp_path):
         (place := tmp_path / names[i % 2]).mkdir(exist_ok=True)
         Image.new("L", (2, 2), i).save(place / f"{i}.png")
     assert fl.from_folder(tmp_path, favourable="Zürich").labels == names
+
+
+@pytest.mark.parametrize("read", [from_arrays, from_datasets])
+def test_a_stored_sweep_keeps_its_single_cut_by_time(read, folder, tmp_path, monkeypatch):
+    table = TABLE.assign(activity=np.arange(N) // 20 % 3, site=np.arange(N) // 60)
+
+    def losses():
+        e = experiment(read(table, "activity", folder, client="site", split_by_time=True, test=0.4), folder)
+        return fl.sweep(e, {"local.lr": [0.1]}, seeds=1, out=tmp_path, progress=False).data.loss.tolist()
+
+    with monkeypatch.context() as patch:
+        patch.setattr("fedlab_widgets.readers.samples.splitting.SHORTEST_BLOCK", N)  # as earlier versions cut
+        stored = losses()
+    assert losses() == stored

@@ -8,6 +8,8 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import parts_in
+from fedlab_widgets.experiments.methods.recipes import is_method
+from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.widgets.state.settings.conflicts import Conflicts
 from fedlab_widgets.widgets.state.settings.first_screen import choose, set_role
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
@@ -141,6 +143,16 @@ def test_edits_of_a_mechanism_stay_under_a_private_method_or_return_after_it(met
     assert (e.privatise or e.local).delta == 1e-7 and (e.privatise or e.local.unit == "person")
     choose(settings, "method", "fedavg")
     assert settings.experiment == before
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mechanism", ["private_sgd", "gaussian"])
+def test_no_private_method_takes_the_users_epsilon_away(mechanism):
+    start = chosen(DIGITS, ("privatise", mechanism), ("epsilon", 0.5))
+    for name in [name for name in BOOK if is_method(name) and BOOK[name].experiment.is_private]:
+        settings = start.copy()
+        choose(settings, "method", name)
+        assert 0.5 in [dict(part).get("epsilon") for part in parts_in(settings.experiment)], name
 
 
 def test_the_menus_that_a_method_has_set_return_to_the_users_entries():

@@ -55,11 +55,12 @@ def changes_for(choice: Choice, e: Experiment, fixed: Mapping[str, Any]) -> Chan
 
 
 def _method(e: Experiment, entry: str, fixed: Mapping[str, Any]) -> Changes:
-    """A private method replaces the user's mechanism, even if that stands in another slot, and takes over its terms."""
+    """A method with an ε replaces the user's mechanism, even one in another slot, and takes over its terms."""
     changes = method_changes(e, entry)
     own = privacy_part(BOOK[entry].experiment) if entry in BOOK else ("", None)
     at, mechanism = privacy_part(e)
-    if own[1] and mechanism and own[0] != at and not is_scenario(entry):
+    has_epsilon = "epsilon" in dict(own[1] or {})  # secure aggregation has none, so it must not displace DP
+    if has_epsilon and mechanism and own[0] != at and not is_scenario(entry):
         removal = _removal(e, "privatise")
         if bare := tried(e, removal, fixed)[0]:
             changes = removal | method_changes(bare, entry)
