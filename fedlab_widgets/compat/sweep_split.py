@@ -23,6 +23,8 @@ from .sweep_stored import earlier_specs
 
 DERIVED = ("used", "integer_inputs", "float_labels", "column_labels", "width")   # from the data, since 0.4
 READ = ("sha256", "shape", "labels", "groups", "clients", "favourable", "appended", "made_by")
+LATER_FIELDS = ("ids_of_copies", "image_bits", "byte_texts", "whole_persons", "own_test_set", "own_hashes",
+                "undeclared_scales")
 UNSTRATIFIED = {"stratified": False, "scaling_follows_model": False, "unlabelled_sha256": ""}
 
 
@@ -48,8 +50,8 @@ def _same_input(task: Any, stored: dict[str, Any], run: Path) -> bool:
 
 def _as_stored(task: Any, stored: dict[str, Any]) -> Any:
     fields = dict(task)
-    for name, default in {"ids_of_copies": False, "image_bits": 0, "byte_texts": False, "whole_persons": False}.items():
-        if fields.get(name) and name not in stored:
+    for name in LATER_FIELDS:
+        if name in fields and name not in stored and fields[name] != (default := type(task).model_fields[name].default):
             task = task.model_copy(update={name: default})
     if stored.get("stratified"):   # only the scale of long-tailed features may have changed since
         is_current = stored.get("sha256") == fields.get("sha256")

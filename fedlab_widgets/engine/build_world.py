@@ -241,11 +241,17 @@ def trains_privately(e: Experiment) -> bool:
                and dict(part).get("noise_multiplier") != 0 for part in parts_in(e))
 
 
+def split_task(e: Experiment) -> Task:
+    """The task with the run's test set, which secret noise may change. `Shards.source` refers to its samples."""
+    return e.task._for_secret_noise() if e.local.draws_secret_noise else e.task
+
+
 def trained_task(e: Experiment, revision: int) -> Task:
-    """The task, which for private training scales no target with the statistics of other training samples."""
+    """The same, which for private training scales no target with the statistics of other training samples."""
+    task = split_task(e)
     if Change.TEST_SET_SCALING.applies_to(revision) and trains_privately(e):
-        return e.task.for_private_training(rows_of)
-    return e.task
+        return task.for_private_training(rows_of)
+    return task
 
 
 def world_of(experiment: Experiment, device: torch.device, revision: int = REVISION, warm: bool = True) -> World:
@@ -265,7 +271,7 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
         features = ready_features(e, torch.device(device), warm)
     make = _world.__wrapped__ if runs_user_code(e.net) else _world
     code = (_source(e.task), *class_fingerprints(e.task, e.partition).values(),
-            *file_fingerprints(e.task, e.net).values())
+            *file_fingerprints(task, e.net).values())
     rest = (e.net, e.partition, e.seed, e.precision, torch.device(device), Common.of(e, revision),
             e.evaluate.validation, code, warm or not implements(e.net, "warm"), features)
     with _LOADING:

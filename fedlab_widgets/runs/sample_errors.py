@@ -20,7 +20,7 @@ from ..core.types import State
 from ..core.user_code.cpu_only import cpu_only
 from ..core.world import World
 from ..disparity.slices import NOT_PRIVATE, SampleErrors, Slices, discover
-from ..engine.build_world import rows_of
+from ..engine.build_world import rows_of, split_task
 from ..engine.metrics.evaluation import scored_clients
 from ..engine.plan import Plan
 from ..parts.task.recommendation import Recommendation
@@ -137,7 +137,7 @@ def _attributes(run: StoredRun, plan: Plan, rows: Tensor, clients: Tensor | None
     import pandas as pd
 
     e, world = plan.experiment, plan.world
-    data = rows_of(e.task)   # before the partition has transformed any features
+    data = rows_of(split_task(e))   # before the partition has transformed any features
     if clients is None:
         x, y, group, index = data.test_x, data.test_y, data.test_group, rows
     else:

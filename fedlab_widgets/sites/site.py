@@ -22,8 +22,8 @@ from ..core.spec.part import Spec
 from ..engine.site_counts.count_noise import nearest_counts, noised
 from ..parts.net.model_file import read_source
 from ..parts.task.site_tables import SITE_NAME
+from ..readers.samples.own_hashes import PUBLIC_KEY
 from ..readers.tables.declared_schema import Schema, SiteTable
-from ..readers.tables.site_split import PUBLIC_KEY
 from .keys import node_keys
 from .ledger import SiteLedger, Spending
 from .messages import digest

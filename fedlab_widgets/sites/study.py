@@ -22,8 +22,8 @@ from ..engine.execution.executors import Executor
 from ..parts.task.arrays import earlier_read_as
 from ..parts.task.base import Task
 from ..parts.task.site_tables import SITE_NAME
+from ..readers.samples.own_hashes import PUBLIC_KEY
 from ..readers.tables.declared_schema import Schema, SiteTable
-from ..readers.tables.site_split import PUBLIC_KEY
 from . import keys, tasks
 from .executor import OnSites, Patience
 from .keys import LOOPBACK

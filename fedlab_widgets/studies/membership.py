@@ -12,7 +12,7 @@ from ..core.data.client_data import Shards
 from ..core.errors import BadInput
 from ..core.events import Failed
 from ..core.threads import one_thread
-from ..engine.build_world import rows_of
+from ..engine.build_world import rows_of, split_task
 from ..engine.loop import rounds
 from ..engine.plan import Plan, begin
 from ..engine.samples.sample_owners import owners_of
@@ -129,7 +129,7 @@ def _numbers(plan: Plan) -> Tensor:
     e, world = plan.experiment, plan.world
     require_classes(world.data, "Membership inference")
     require_features(world.data, "Membership inference")
-    if rows_of(e.task).is_validation is not None:
+    if rows_of(split_task(e)).is_validation is not None:
         raise BadInput("Membership inference needs validation samples that are drawn anew in each run, and the task "
                        "has a fixed validation set; create it with a fraction, as in validation=0.2")
     if not world.data.validation:
@@ -144,7 +144,7 @@ def _numbers(plan: Plan) -> Tensor:
                        "'broadcast' and 'none'")
     if e.net.public_rows:
         raise BadInput(f"net = {e.net.name} is pretrained on public samples that differ between runs; choose net=mlp")
-    data = rows_of(e.task)
+    data = rows_of(split_task(e))
     owner = owners_of(e.partition, data, world.keys("partition", 0, 0))
     numbers = Shards.of(replace(data, x=torch.arange(len(data.y))), owner, world.clients, world.seed,
                         e.partition.holdings(data)).x

@@ -9,7 +9,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.engine.site_counts.count_noise import consistent_counts
-from fedlab_widgets.readers.tables.site_split import id_hashes
+from fedlab_widgets.readers.samples.own_hashes import id_hashes
 from fedlab_widgets.runs.report.shortfalls import absences
 from fedlab_widgets.sites import roster, tasks
 from fedlab_widgets.sites.reporter import web_proxy

@@ -80,6 +80,7 @@ class Data:
     times: Tensor | None = None    # int64 [N], from 0: each client's latest samples are its validation samples
     ids: Tensor | None = None      # int64 [N], from 0: samples with the same ID are held out together
     whole_persons: bool = False    # whether simulated partitions give all samples of an ID to one client
+    hashes: Tensor | None = None   # int64 [N], equal within an ID: each decides its sample's set and client alone
     positive: int | None = None    # the class that precision, recall and F1 score, if the user named one
     stratified: bool = False       # whether each client's validation samples keep the proportions of its classes
     unlabelled: Unlabelled | None = None
@@ -157,6 +158,8 @@ class Shards:
         order = order[held[order]]
         keys = {name: getattr(data, name)[order] for name in ("times", "ids") if getattr(data, name) is not None}
         given = data.held_out if data.is_validation is None else data.is_validation
+        if given is None and data.hashes is not None:
+            given = own_uniforms(data.hashes, seeds.keys(seed, "held out", 2, 0), 1)[:, 0] < held_out
         if keys or given is not None:
             out = held_out_together(owner[order], held_out, seed, **keys) if given is None else given[order]
             train, order = owner[order[~out]].bincount(minlength=len(count)), torch.cat([order[~out], order[out]])
@@ -262,6 +265,11 @@ class Shards:
             return values.view(*rows.shape, *values.shape[1:])
 
         return stacked(x) if isinstance(x, Tensor) else x.map(stacked), stacked(y)
+
+
+def own_uniforms(hashes: Tensor, key: Tensor, count: int) -> Tensor:
+    """Draws [n, count] in [0, 1), which for each sample depend only on the key and on its own hash."""
+    return seeds.uniforms(seeds.fold(key, hashes), count, torch.float64)
 
 
 def held_out_together(owner: Tensor, share: float, seed: int, times: Tensor | None = None,

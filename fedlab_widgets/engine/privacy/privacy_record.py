@@ -22,8 +22,9 @@ from ...experiments.supplied import is_supplied
 from ...parts.fairness.releases import demands_of, ledger_of, releases_of
 from ...parts.partition.natural import Natural
 from ...parts.schedule.planned_rounds import planned_rounds
-from ...parts.task.preprocessing import data_dependent_steps
-from ..build_world import cpu_world, rows_of, trained_task, trains_privately
+from ...parts.task.preprocessing import data_dependent_steps, statistics_fix
+from ..build_world import cpu_world, rows_of, split_task, trained_task, trains_privately
+from .file_caveat import file_caveat
 from .unit_caveats import unit_caveats
 
 if TYPE_CHECKING:
@@ -127,6 +128,8 @@ class PrivacyRecord:
         found = [] if recorded else [*planned_caveats(self.experiment, self.revision)]
         if recorded and is_supplied(self.experiment.task) and not Change.UNIT_CAVEATS.applies_to(self.revision):
             found += unit_caveats(self.experiment)
+        if recorded and not Change.FILE_CAVEAT.applies_to(self.revision):
+            found += filter(None, [file_caveat(self.experiment)])
         for event in self.events:
             if isinstance(event, Warned) and (event.caveat or ADVICE in event.text):
                 found.append(Caveat(event.caveat or SIDE_CHANNEL, event.problem))
@@ -172,20 +175,22 @@ def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
         return
     yield from unit_caveats(e)
     steps = dict(data_dependent_steps(e.task)) if is_supplied(e.task) else {}
+    if unprotected := file_caveat(e):   # it names these statistics too
+        steps = {name: content for name, content in steps.items() if not name.endswith("statistics")}
+        yield unprotected
     if "sample counts" in steps:
         yield _public(steps["sample counts"], "each site joins with --noisy-counts, which needs classes", EXACT_COUNTS)
     if "feature statistics" in steps and e.local.protected_unit != "label" and not e.net.undoes_feature_scaling:
-        fix = "declare all scales" if e.task.at_sites else "prepare the data with public values and use fl.from_arrays"
-        yield _public(f"the feature statistics ({steps['feature statistics']})", fix)
-    if steps and e.local.protected_unit == "label" and dict(e.task).get("stratified"):
+        yield _public(f"the feature statistics ({steps['feature statistics']})",
+                      statistics_fix(e.task, "feature statistics"))
+    if "labels and groups" in steps and e.local.protected_unit == "label" and dict(e.task).get("stratified"):
         yield _public("which samples are held out, although a random split is stratified by their labels")
     if "target statistics" in steps and not e.net.own_task:
-        source = "training" if trained_task(e, revision) is e.task else "test"
-        yield _public(f"the target statistics of the {source} set",
-                      "scale the targets with public values and pass scale_targets=False")
+        source = "training" if trained_task(e, revision) == split_task(e) else "test"
+        yield _public(f"the target statistics of the {source} set", statistics_fix(e.task, "target statistics"))
     if "item catalogue" in steps:
         yield _public(steps["item catalogue"])
-    if steps and (count := e.net.public_rows + e.local.common_rows):
+    if is_supplied(e.task) and (count := e.net.public_rows + e.local.common_rows):
         yield _public(f"up to {count:,} training samples, which are set aside and used without noise")
     given = [f"{path}.{name}" for path, part in paths_in(e) if part.slot not in ("task", "partition", "evaluate")
              for name, field in type(part).model_fields.items()

@@ -19,7 +19,7 @@ from ...core.spec.problem import Problem
 from ...core.world import seed_of
 from ...experiments.privacy_checks import sample_guarantees
 from ...parts.partition.base import Partition
-from ..build_world import rows_of
+from ..build_world import rows_of, split_task
 from ..samples.sample_owners import owners_of
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ WATCHED = 256    # ... and the number of others that must not change with them
 def isolation_problems(e: Experiment) -> Iterator[Problem]:
     """Why the samples of an experiment cannot be protected one by one, each with its fix. Loads the data."""
     for part in sample_guarantees(e):
-        claim, data = f"{part.slot} = {part.name}", rows_of(e.task)
+        claim, data = f"{part.slot} = {part.name}", rows_of(split_task(e))
         if data.origin is None and not transforms(e.partition):
             return
         key = seeds.keys(e.seed, "partition", 0, 0)

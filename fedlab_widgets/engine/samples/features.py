@@ -26,7 +26,7 @@ from ...core.watched import watched
 from ...readers.features import backbone_files, cache
 from ...readers.features.raw_inputs import RawInputs, input_sets
 from ...readers.features.saved_backbone import with_norm
-from ..build_world import data_version, forget_worlds, rows_of
+from ..build_world import data_version, forget_worlds, rows_of, split_task
 from ..model.model_probe import explained
 
 if TYPE_CHECKING:
@@ -51,7 +51,8 @@ class Features:
     @classmethod
     def of(cls, e: Experiment) -> Features:
         assert e.net.cached_backbone is not None
-        return cls(e.net.cached_backbone, e.task, data_version(e.task))
+        task = split_task(e)
+        return cls(e.net.cached_backbone, task, data_version(task))
 
     @property
     def missing(self) -> int:

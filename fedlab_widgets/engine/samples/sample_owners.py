@@ -13,7 +13,7 @@ from ...core.data.client_data import Data
 from ...core.random import seeds
 from ...parts.partition.base import Partition, nested
 
-PER_SAMPLE = ("x", "y", "group", "client", "index", "origin", "ids")
+PER_SAMPLE = ("x", "y", "group", "client", "index", "origin", "ids", "hashes")
 
 
 def owners_of(partition: Partition, data: Data, key: Tensor) -> Tensor:
@@ -43,6 +43,8 @@ def _person_by_person(partition: Partition, data: Data, key: Tensor) -> Tensor:
     assert data.ids is not None
     rows = data.training_rows
     rows = rows[seeds.permutations(seeds.fold(key, -4), len(rows))]
+    if data.hashes is not None:  # that order depends on the other persons
+        rows = rows[data.group[rows].argsort(stable=True)]
     _, first, person = np.unique(data.ids[rows].numpy(), return_index=True, return_inverse=True)
     owner = torch.full((len(data.y),), -1)
     owner[rows] = partition.assign(_selected(data, rows[first]), key)[person]

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...core.errors import BadInput
-from ...core.spec.guarantee import SEVERAL_CLIENTS, Guarantee
+from ...core.spec.guarantee import SEVERAL_CLIENTS, UNPROTECTED_FILE, Guarantee
 from ..task.preprocessing import pooled_statistics
 from .unshared import NOTHING_SENT
 
@@ -74,10 +74,12 @@ def _in_words(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
     task = record.experiment.task
     unit, limit = task.privacy_unit(record.data)
     relation = f"add or remove one {unit}" + (f"; {limit}" if limit else "")
+    kinds = [kind for kind, _ in record.caveats]
     public = task.public_sizes
+    if private.secret_noise and task._holds_user_data and UNPROTECTED_FILE not in kinds:
+        public = "the numbers of samples in all and at each client, and the format of the data"
     if private.protects_persons:
-        is_spread = any(kind == SEVERAL_CLIENTS for kind, _ in record.caveats)
-        unit = "person at one client" if is_spread else "person"
+        unit = "person at one client" if SEVERAL_CLIENTS in kinds else "person"
         relation = "add or remove all samples of one ID at one client; a person at m clients has up to m times ε and δ"
         public = f"the numbers of persons, {public}"
     if pooled := pooled_statistics(task):

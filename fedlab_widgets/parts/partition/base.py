@@ -75,6 +75,10 @@ class Partition(Part):
             Client indices, int64 [n]. If clients share data, the indices of the shards (see `holdings`).
         """
 
+    def _assigns_alone(self, data: Data, protects_persons: bool) -> bool:
+        """Whether adding or removing a sample, or else a person, leaves all others at their clients."""
+        return False
+
     def assign_unlabelled(self, data: Data, unlabelled: Unlabelled) -> Tensor | None:
         """Return the clients [m] of the user's unlabelled samples; None lets each follow a random labelled sample."""
         return None

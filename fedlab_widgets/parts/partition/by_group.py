@@ -1,8 +1,9 @@
 from pydantic import Field
 
+from ...core.data.client_data import own_uniforms
 from ...core.spec.part import part
 from .base import Partition
-from .home_clients import send_home
+from .home_clients import send_home, send_home_alone
 from .iid import IID
 
 
@@ -28,8 +29,17 @@ class ByGroup(Partition):
     def count(self, data):
         return self.clients
 
+    def _assigns_alone(self, data, protects_persons):
+        if data.hashes is None or protects_persons or not data.whole_persons:
+            return data.hashes is not None
+        # A person in several groups follows the first, which one sample can change.
+        return len((data.ids * len(data.groups) + data.group).unique()) == len(data.ids.unique())
+
     def assign(self, data, key):
-        return send_home(data.group, max(len(data.groups), 1), self.clients, self.skew, key)
+        blocks = max(len(data.groups), 1)
+        if data.hashes is not None:
+            return send_home_alone(data.group, blocks, self.clients, self.skew, own_uniforms(data.hashes, key, 3))
+        return send_home(data.group, blocks, self.clients, self.skew, key)
 
     def without_skew(self, groups):
         return {"skew": 1 / max(groups, 2)}

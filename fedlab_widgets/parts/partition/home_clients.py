@@ -22,7 +22,23 @@ def send_home(home: Tensor, blocks: int, clients: int, stay: float, key: Tensor)
             target[away] = (b + 1 + torch.arange(len(away)) % (blocks - 1)) % blocks
     owner = torch.empty_like(target)
     for b in range(blocks):
-        first, last = (b * clients // blocks, (b + 1) * clients // blocks) if clients >= blocks else (b % clients,) * 2
+        first, count = _clients_of(b, blocks, clients)
         members = order[target[order] == b]
-        owner[members] = first + torch.arange(len(members)) % max(last - first, 1)
+        owner[members] = first + torch.arange(len(members)) % count
     return owner
+
+
+def send_home_alone(home: Tensor, blocks: int, clients: int, stay: float, draws: Tensor) -> Tensor:
+    """Like `send_home`, but each sample follows its own uniform draws [samples, 3], so the counts vary by chance."""
+    other = (home + 1 + (draws[:, 1] * (blocks - 1)).long()) % blocks
+    block = torch.where(draws[:, 0] < stay, home, other)
+    first, count = torch.tensor([_clients_of(each, blocks, clients) for each in range(blocks)])[block].T
+    return first + (draws[:, 2] * count).long()
+
+
+def _clients_of(block: int, blocks: int, clients: int) -> tuple[int, int]:
+    """The first client of a block, and their number."""
+    if clients < blocks:
+        return block % clients, 1
+    first = block * clients // blocks
+    return first, (block + 1) * clients // blocks - first

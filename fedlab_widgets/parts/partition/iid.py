@@ -1,6 +1,7 @@
 import torch
 from pydantic import Field
 
+from ...core.data.client_data import own_uniforms
 from ...core.random import seeds
 from ...core.spec.part import part
 from .base import Partition
@@ -10,7 +11,8 @@ from .base import Partition
 class IID(Partition):
     """Shuffle the samples and split them evenly, so that all clients have the same distribution.
 
-    `assign` returns client indices [n]. Client sizes differ by at most one.
+    `assign` returns client indices [n]. Client sizes differ by at most one. With a schema or secret noise, each sample
+    draws its client on its own, so they differ by chance.
 
     Raises BadInput if `clients` is out of range. Source: textbook; the first of the three splits of
     Hamman and Dutta (2024).
@@ -26,7 +28,12 @@ class IID(Partition):
     def count(self, data):
         return self.clients
 
+    def _assigns_alone(self, data, protects_persons):
+        return data.hashes is not None or self.clients == 1
+
     def assign(self, data, key):
+        if data.hashes is not None:
+            return (own_uniforms(data.hashes, key, 1)[:, 0] * self.clients).long()
         order = seeds.permutations(key, len(data.y))
         owner = torch.empty_like(order)
         owner[order] = torch.arange(len(order)) % self.clients

@@ -40,6 +40,9 @@ class Natural(Partition):
     def assign(self, data, key):
         return _values(data, self.column)[1] if self.column else data.client
 
+    def _assigns_alone(self, data, protects_persons):
+        return True
+
     def assign_unlabelled(self, data, unlabelled):
         return None if self.column else unlabelled.client
 

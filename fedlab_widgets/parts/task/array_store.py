@@ -14,6 +14,7 @@ import numpy as np
 from ...readers.client_names import CLIENT_NAMES, names_as_arrays
 from ...readers.held_out_clients import TEST_CLIENT
 from ...readers.images.photos import DIGESTS, PhotoSet
+from ...readers.samples.own_hashes import HASHES
 
 MOST_EARLIER = 7  # readings of one input: each holds on to it, and a task may be made many times
 
@@ -74,8 +75,8 @@ def keep(fingerprint: str, rows: dict[str, np.ndarray]) -> Rows:
         ROWS[fingerprint] = held = Rows(rows)
     elif TEST_CLIENT in rows and (rows[TEST_CLIENT] >= 0).any():  # the user may have corrected a client's name
         held[TEST_CLIENT] = rows[TEST_CLIENT]
-    if CLIENT_NAMES in rows:  # the copy in an earlier release's run folder lacks them
-        held[CLIENT_NAMES] = rows[CLIENT_NAMES]
+    for name in rows.keys() & {CLIENT_NAMES, HASHES}:  # the copy in an earlier release's run folder lacks them
+        held[name] = rows[name]
     if DIGESTS in rows and held.photos is None:
         held[DIGESTS] = rows[DIGESTS]
     _LAST.append(held)
@@ -90,7 +91,7 @@ def is_known(fingerprint: str, title: str) -> bool:
 def _fingerprint(rows: dict[str, np.ndarray], names: Mapping[str, tuple[str, ...]], title: str) -> str:
     digest = hashlib.sha256(repr((names, title)).encode())
     for name, values in sorted(rows.items()):
-        if name != TEST_CLIENT:
+        if name not in (TEST_CLIENT, HASHES):
             digest.update(f"{name}{values.shape}".encode())
             digest.update(values.reshape(-1).data)
     return digest.hexdigest()

@@ -7,7 +7,7 @@ import ast
 import dataclasses
 import hashlib
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, Literal
 from weakref import finalize
 
 import numpy as np
@@ -25,6 +25,7 @@ from ...readers.features import IMAGE_BACKBONE
 from ...readers.held_out_clients import TEST_CLIENT
 from ...readers.images.photos import DIGESTS, photo_inputs
 from ...readers.report import REPORTS, Report
+from ...readers.samples.own_hashes import HASHES, uniforms
 from . import array_fields, array_store, simulated_sites
 from .array_store import ROWS, Rows, kept
 from .base import NODE
@@ -32,7 +33,7 @@ from .noisy_evaluation import noise_notes
 from .supervised import Supervised
 
 SCHEMAS: dict[str, dict] = {}   # of the tasks that were made from tables, by fingerprint; see `table_schema`
-SPLIT_KEYS = ("times", "ids", "held_out")
+SPLIT_KEYS = ("times", "ids", "held_out", HASHES)
 UNTITLED = "my data"
 
 
@@ -76,6 +77,14 @@ class Arrays(Supervised):
                               description="for image files: whether not even their features may be written to disk")
     byte_texts: bool = Field(False, title="byte texts", json_schema_extra=OMIT_DEFAULT,
                              description="whether the features are the bytes of short texts")
+    own_test_set: bool = Field(False, title="own test set", json_schema_extra=OMIT_DEFAULT,
+                               description="whether the test set was given, and not drawn")
+    own_hashes: Literal["never", "if secret", "always"] = Field(
+        "never", title="own hashes", json_schema_extra=OMIT_DEFAULT,
+        description="when a sample's or ID's own hash decides its set and its client: always, or under secret noise")
+    undeclared_scales: tuple[str, ...] | None = Field(
+        None, title="undeclared scales", json_schema_extra=OMIT_DEFAULT,
+        description="if there is a schema, the numeric columns whose scales were taken from the data")
 
     _own: _Own = PrivateAttr(_Own())
 
@@ -122,10 +131,37 @@ class Arrays(Supervised):
     def _client_names(self) -> tuple[str, ...]:
         return self.clients or names_in_arrays(rows_of(self))
 
+    @property
+    def _has_schema(self) -> bool:
+        return self.undeclared_scales is not None
+
+    def _for_secret_noise(self) -> Arrays:
+        return self.model_copy(update={"own_hashes": "always"}) if self.own_hashes == "if secret" else self
+
+    def _jointly_drawn_sets(self, validation: float | None) -> list[str]:
+        if self.own_hashes == "always":
+            return []
+        is_site_split = "held_out" in ROWS.get(self.sha256, {})
+        has_own = {"test": self.own_test_set or is_site_split, "validation": is_site_split and validation is None}
+        return [name for name in super()._jointly_drawn_sets(validation) if not has_own[name]]
+
+    def _split_rows(self) -> dict[str, np.ndarray]:
+        """The arrays, with the test set that the samples' own hashes give, if these decide."""
+        rows = dict(rows_of(self))
+        if self.own_hashes != "always":
+            return {name: values for name, values in rows.items() if name != HASHES}
+        if self.own_test_set:
+            return rows
+        test = (uniforms(rows[HASHES]) < self.test_share) & ~rows.get("validation", np.False_)
+        if TEST_CLIENT in rows:   # of the test set that the reader drew
+            rows["client"] = rows["client"].copy()
+            rows["client"][rows["test"]] = rows.pop(TEST_CLIENT)
+        return rows | {"test": test}
+
     def load(self):
-        rows = rows_of(self)
+        rows = self._split_rows()
         x, y, group = (torch.from_numpy(rows[name]) for name in ("x", "y", "group"))
-        test = self._test_mask()
+        test = self._test_mask(rows)
         y = self.scaled(y)
         y = y.float() if y.is_floating_point() else y
         client = torch.from_numpy(rows["client"])[~test] if "client" in rows else None
@@ -173,9 +209,11 @@ class Arrays(Supervised):
         return self.keep_rows or self.image_file_schema is not None and not self.memory_only
 
     def external_files(self) -> dict[str, str]:
-        """The fingerprint of any original images. The task's own covers only the resized ones."""
-        digests = ROWS.get(self.sha256, {}).get(DIGESTS)
-        return {} if digests is None else {f"an image of task = {self.title!r}": hashlib.sha256(digests).hexdigest()}
+        """The fingerprints of what the task's own omits: any original images, and IDs whose hashes decide."""
+        rows = ROWS.get(self.sha256, {})
+        found = {"an image": rows.get(DIGESTS), "an ID": rows.get(HASHES) if self.own_hashes == "always" else None}
+        return {f"{what} of task = {self.title!r}": hashlib.sha256(values).hexdigest()
+                for what, values in found.items() if values is not None}
 
     def table_schema(self):
         return schema_of(self)
@@ -207,8 +245,8 @@ class Arrays(Supervised):
             return super().privacy_unit(load)
         return NODE
 
-    def _test_mask(self) -> torch.Tensor:
-        rows = rows_of(self)
+    def _test_mask(self, rows: dict[str, np.ndarray] | None = None) -> torch.Tensor:
+        rows = rows or self._split_rows()
         if "test" in rows:
             return torch.from_numpy(rows["test"])
         if self.stratified:
@@ -250,6 +288,8 @@ def _with_validation_samples(data: Data, samples: dict[str, torch.Tensor]) -> Da
     is_validation = torch.arange(len(joined["y"])) >= len(data.y)
     if data.ids is not None:   # only those of training samples are used
         joined["ids"] = torch.nn.functional.pad(data.ids, (0, int(is_validation.sum())))
+    if data.hashes is not None:   # these samples never train, so any numbers will do
+        joined[HASHES] = torch.cat([data.hashes, torch.arange(int(is_validation.sum()))])
     return dataclasses.replace(data, **joined, is_validation=is_validation, times=None)
 
 

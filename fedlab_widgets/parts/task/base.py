@@ -15,7 +15,7 @@ from ...core.data.model_io import main_output
 from ...core.data.public_sizes import Sizes
 from ...core.data.targets import widened
 from ...core.errors import BadInput
-from ...core.user_code.user_objects import runs_user_code
+from ...core.user_code.user_objects import is_custom_class, runs_user_code
 from ...readers.text.byte_texts import as_texts
 from .needs_classes import incompatibilities
 from .output_checks import check_broadcasting, check_shape
@@ -237,6 +237,27 @@ class Task(LegacyTask):
     def outside_fingerprint(self) -> Hashable:
         """What `load` depends on besides the fields. Equal tasks share their loaded data only if this is equal too."""
         return None
+
+    @property
+    def _holds_user_data(self) -> bool:
+        """Whether the user has brought the samples to this machine. Built-in datasets are published."""
+        return is_custom_class(self)
+
+    @property
+    def _has_schema(self) -> bool:
+        """Whether an `fl.Schema` has declared its categories and labels."""
+        return False
+
+    def _for_secret_noise(self) -> Task:
+        """The task in which each sample's own hash decides its set and its client, if there is one; else this one."""
+        return self
+
+    def _jointly_drawn_sets(self, validation: float | None) -> list[str]:
+        """Which of "test" and "validation" depend on all samples, if `validation` is the evaluation's fraction."""
+        fields = dict(self)
+        shares = {"test": fields.get("test_share"),
+                  "validation": fields.get("validation", Data.validation) if validation is None else validation}
+        return [name for name, share in shares.items() if share]
 
     def for_private_training(self, load: Callable[[Task], Data]) -> Task:
         """The task with as few statistics of the training samples as possible. `load` returns a task's data."""

@@ -81,6 +81,10 @@ class Datasets(UserObject, Supervised):
     def has_ids_of_copies(self) -> bool:
         return self.available and self.value.request.split_by_id is True
 
+    def _jointly_drawn_sets(self, validation: float | None) -> list[str]:
+        has_own_test_set = self.available and self.value.request.test is not None
+        return [name for name in super()._jointly_drawn_sets(validation) if not (name == "test" and has_own_test_set)]
+
     def load(self) -> Data:
         contents: Contents = self.value
         masks = contents.split(self.test_share, self.disjoint_test, self.stratified)

@@ -13,10 +13,13 @@ from ...compat import earlier_tables
 from ...core.spec.keywords import keyword_hints
 from ...readers import splits
 from ...readers.report import REPORTS, warn_user
+from ...readers.samples.splitting import Splitting
 from ...readers.tables import client_tables
+from ...readers.tables.declared_schema import Schema
 from ...readers.tables.read_table import load_table
 from ...readers.tables.table import Table
 from .arrays import Arrays, earlier_read_as, put_schema, schema_of
+from .declared_frame import declared_task
 from .frame_plan import SPLIT_BY, plan
 from .frame_samples import frame_task
 from .objective import Options
@@ -51,7 +54,7 @@ def from_frame(
     keep_rows: bool = False,
     *,
     test: Any = None,
-    validation: Any = 0.2,
+    validation: Any = None,
     kind: str | None = None,
     scale_targets: bool | None = None,
     unlabelled: Any = None,
@@ -59,6 +62,7 @@ def from_frame(
     how: str = "inner",
     split_by_time: Any = None,
     split_by_id: Any = None,
+    schema: Schema | None = None,
     **options: Any,
 ) -> Arrays:
     """Create a task from a pandas DataFrame with one row per sample.
@@ -93,8 +97,8 @@ def from_frame(
         test: Frames with the same columns (prepared with the training statistics, so nothing leaks), a boolean mask,
             or the fraction to split off. By default the frames or rows that are named as test data, else 0.2.
             Rows keep their client, which the client column or the frame's key names.
-        validation: The fraction of each client's samples that is held out (may be 0), or frames or a mask as for
-            `test`. The preprocessing is fitted without those.
+        validation: The fraction of each client's samples that is held out (0.2 by default; may be 0), or frames or a
+            mask as for `test`. The preprocessing is fitted without those.
         kind: "classification" or "regression"; for several outcomes "multilabel", "regression" or "other". By default,
             fractional outcomes with over 50 values are regression.
         scale_targets: Train on standardised regression targets; metrics and predictions stay in the outcome's units.
@@ -102,6 +106,9 @@ def from_frame(
         unlabelled: The outcome of rows that have none, such as -1, as in `from_arrays`.
         split_by_time: As in `from_arrays`, or a column, or several as in ["year", "month"].
         split_by_id: As in `from_arrays`, or one or several columns, which are not features.
+        schema: An `fl.Schema` that declares the columns, scales and categories, so that none is learnt from the rows.
+            Each row's or ID's own hash then decides its set and, under the default partition, its client. `client`,
+            `test`, `validation` and the options may be given with it.
         join: For vertical FL, the ID column on which the frames of several parties are joined, or {party: column}.
             False stacks them as clients even if they share IDs.
         how: "inner" keeps the IDs that all parties have, and "left" all of the party with the outcome.
@@ -133,7 +140,7 @@ def from_frame(
         "missing": missing,
         "withhold": withhold,
         "test": test,
-        "validation": validation,
+        "validation": Splitting.validation if validation is None and schema is None else validation,
         "kind": kind,
         "scale_targets": scale_targets,
         "unlabelled": unlabelled,
@@ -141,6 +148,8 @@ def from_frame(
         "split_by_id": split_by_id,
         **options,
     }
+    if schema is not None:
+        choices["schema"] = schema
     several = isinstance(frame, (Mapping, list, tuple))
     earlier = None if several else partial(earlier_tables.of_frame, frame)
     joining = {"outcome": outcome, "join": join, "how": how}
@@ -156,7 +165,17 @@ def from_frame(
 
 
 @keyword_hints(
-    "name", "test", "validation", "sensitive", "client", "favourable", "exclude", "loss", "metrics", "positive"
+    "name",
+    "test",
+    "validation",
+    "sensitive",
+    "client",
+    "favourable",
+    "exclude",
+    "loss",
+    "metrics",
+    "positive",
+    "schema",
 )
 def from_file(path: Any, outcome: Any = None, **choices: Any) -> Arrays:
     """Create a task from a CSV, Excel or Parquet file, or from one such file per client.
@@ -254,6 +273,9 @@ def from_table(
         reading: The arguments with which earlier versions read a test file.
         undivided: Reads the source as version 0.5 did, which took splits for clients.
     """
+    if choices.get("schema") is not None:
+        return made_by(declared_task(load, choices, name, keep_rows), "fl.from_frame(frame, ", choices, name)
+    choices = {key: value for key, value in choices.items() if key != "schema"}
     planning = _planning(choices)  # refuses unknown arguments before a large file is read
     planned = plan(load(), **planning)
     warn_user(name, filter(None, [planned.report.aloud()]))
@@ -334,11 +356,14 @@ def made_by(task: Arrays, start: str, choices: dict, name: str) -> Arrays:
         "loss": None,
         "metrics": None,
         "unlabelled": None,
+        "schema": None,
         "join": None,
         "how": "inner",
         **dict.fromkeys(SPLIT_BY),
     }
-    objects = ["test", "loss", "metrics", "output", *SPLIT_BY]
+    if choices.get("schema") is not None:
+        usual |= {"outcome": None, "validation": None}
+    objects = ["schema", "test", "loss", "metrics", "output", *SPLIT_BY]
     objects += [] if splits.is_share(choices.get("validation")) else ["validation"]
     written = {
         k: k if k in objects and not _is_literal(v) else repr(v) for k, v in {**choices, "name": name}.items()

@@ -172,7 +172,7 @@ def plan(
     gaps |= {name: gaps_of(frame[name]) for name in others}
     if missing == "drop" and others:
         used.drop(np.any([gaps[name] for name in others], axis=0), "a value is missing in another column")
-    _check_count(used, table)
+    check_count(used, table)
 
     rows = frame if used.mask.all() else frame[used.mask]
     values = {role: values_of(column if used.mask.all() else column[used.mask]) for role, column in columns.items()}
@@ -204,7 +204,7 @@ def plan(
 
     draws_test_set = own_test is None and splits.is_share(test) and splits.share_of(test)
     if (draws_test_set or splits.is_share(validation) and validation) and not any(map(is_given, by.values())):
-        signs = _leak_signs(rows, (*outcomes, client, table.client), (*kinds, *outcomes))
+        signs = leak_signs(rows, (*outcomes, client, table.client), (*kinds, *outcomes))
         for key in SPLIT_BY:  # one warning for each, and none more from the table of samples
             if by[key] is None and key in signs:
                 notes.append(signs[key])
@@ -279,7 +279,7 @@ def _split_values(table: Table, split_by: Mapping[str, Any]) -> dict[str, Any]:
     return by
 
 
-def _check_count(used: UsedRows, table: Table) -> None:
+def check_count(used: UsedRows, table: Table) -> None:
     if used.mask.sum() < FEWEST_ROWS:
         problem = f"{used.mask.sum()} of {len(used.mask):,} rows can be used, and at least {FEWEST_ROWS} are needed"
         reasons = [f"{count:,} rows: {why}" for why, count in used.dropped.items()]
@@ -319,7 +319,7 @@ def _spellings(kinds: Mapping[Any, Kind], unlabelled_rows: pd.DataFrame) -> Iter
             yield from alike(name, [*kind.values, *unlabelled_rows[name].dropna().astype(str).unique()], most=1)
 
 
-def _leak_signs(rows: pd.DataFrame, ignored: Collection[Any], modelled: Collection[Any]) -> dict[str, str]:
+def leak_signs(rows: pd.DataFrame, ignored: Collection[Any], modelled: Collection[Any]) -> dict[str, str]:
     """The warning for each argument that the rows seem to need."""
     signs = column_signs(rows[[name for name in rows.columns if name not in ignored]])
     numeric = [column for name, column in rows.head(100).items() if name in modelled and column.dtype.kind in "iuf"]

@@ -73,6 +73,8 @@ def frame_task(
 
     if not task.labels and planned.roles["outcome"] is not None:
         fields["labels"] = tuple(map(str, planned.outcomes or [planned.roles["outcome"]]))
+    fields["own_hashes"] = "never"  # the features depend on all rows, and so would their hashes
+    fields["own_test_set"] = task.own_test_set and "test_share" not in fields
     fields["used"] = "" if planned.used.all() else splits.packed(planned.used)
     return task.model_copy(update=fields), schema
 

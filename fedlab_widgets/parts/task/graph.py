@@ -85,7 +85,7 @@ def from_graph(edges: Any, features: Any, labels: Any, client: Any, name: str = 
     test = test if splits.is_share(test) else splits.mask_of(test, len(x), "")
     validation = validation if splits.is_share(validation) else splits.mask_of(validation, len(x), "", "validation")
     task = from_arrays(seen.numpy(), labels, client=client, name=name, test=test, validation=validation, **options)
-    return task.model_copy(update={"made_by": "fl.from_graph with the same graph"})
+    return task.model_copy(update={"made_by": "fl.from_graph with the same graph", "own_hashes": "never"})
 
 
 def around(x: Tensor, edges: Tensor) -> Tensor:

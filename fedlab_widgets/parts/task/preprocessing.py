@@ -24,6 +24,15 @@ def pooled_statistics(task: Task) -> str:
     return f"the pooled {' and '.join(kinds)}" if kinds else ""
 
 
+def statistics_fix(task: Task, step: str) -> str:
+    """How to do without the "feature statistics" or the "target statistics" of `data_dependent_steps`."""
+    if task.at_sites or task._has_schema:
+        return "declare all scales in the schema"
+    if task.table_schema() is not None or step == "feature statistics":
+        return "declare the scales and categories with schema=fl.Schema(...) in fl.from_file or fl.from_frame"
+    return "scale the targets with public values and pass scale_targets=False"
+
+
 def data_dependent_steps(task: Task) -> Iterator[tuple[str, str]]:
     """The name and a description of each step. Generated data and images with a fixed scale have none."""
     if isinstance(task, Recommendation):
@@ -40,6 +49,10 @@ def data_dependent_steps(task: Task) -> Iterator[tuple[str, str]]:
         if dict(task)["scales"]:
             yield "feature statistics", ("each site's count, mean and variance of the columns without a declared "
                                          "scale; the other sites see them combined")
+    elif task._has_schema:
+        if columns := dict(task)["undeclared_scales"]:
+            yield "feature statistics", f"the mean and standard deviation of {listed(map(repr, columns))}"
+        return
     elif built_in_name(task) in BUILT_IN:
         yield "feature statistics", BUILT_IN[task.name]
     elif str(getattr(task, "made_by", "")).startswith(("fl.from_frame", "fl.from_file")):

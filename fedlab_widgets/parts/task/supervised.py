@@ -140,6 +140,10 @@ class Supervised(Classification):
         return self.functions.loss_name
 
     @property
+    def _holds_user_data(self) -> bool:
+        return True
+
+    @property
     def lacks_targets(self) -> bool:
         return all(getattr(self, name) == value for name, value in NO_TARGETS.items())
 
@@ -169,7 +173,7 @@ class Supervised(Classification):
         return self
 
     def for_private_training(self, load: Callable[[Any], Data]) -> Supervised:
-        if not self.target_std:
+        if not self.target_std or self._has_schema:
             return self
         raw = load(self.model_copy(update={"target_mean": (), "target_std": ()}))
         trained = raw.y[raw.training_rows].numpy()

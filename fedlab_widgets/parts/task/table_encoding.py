@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -10,8 +10,9 @@ import numpy as np
 from ...core.errors import BadInput
 from ...core.identifiers import clean, matcher
 from ...readers import splits
-from ...readers.held_out_clients import TEST_CLIENT, client_codes
+from ...readers.held_out_clients import NO_CLIENT, TEST_CLIENT, client_codes
 from ...readers.samples.leaks import leak_notes
+from ...readers.samples.own_hashes import HASHES, row_hashes
 from ...readers.samples.sample_table import SampleTable
 from ...readers.samples.splitting import Split, Splitting
 from ...readers.unlabelled import marker_notes
@@ -26,7 +27,7 @@ class Encoded(NamedTuple):
     """The training and test samples as numbers.
 
     Attributes:
-        rows: The arrays "x", "y" and "group" and, if there are any, "client", "test", "times" and "ids".
+        rows: The arrays "x", "y" and "group" and, if there are any, "client", "test", "times", "ids" and hashes.
         names: What the codes in "y", "group" and "client" stand for.
         fields: Those of the task that follow from the samples and the arguments.
         notes: What the user must be told.
@@ -53,8 +54,9 @@ def encode(split: Split, splitting: Splitting, options: Options, favourable: Any
     for name, column in COLUMNS.items():
         if names.get(name):
             rows[name], names[name] = array_fields.tidied(rows[name], names[name], samples.order.get(column))
-    if samples.classes:
-        rows["y"], names["y"] = _among(names["y"], samples.classes)[rows["y"]], samples.classes
+    for name, declared in {"y": samples.classes, "group": samples.groups}.items():
+        if declared:
+            rows[name], names[name] = _among(names[name], declared)[rows[name]], declared
     if "client" in rows and "test" in rows:
         test = splitting.test
         owners = test.client_names if isinstance(test, SampleTable) else samples.client_names[rows["test"]]
@@ -74,7 +76,11 @@ def encode(split: Split, splitting: Splitting, options: Options, favourable: Any
         "stratified": True,
         "ids_of_copies": splitting.by_id is True,
         "whole_persons": samples.id is not None and splitting.by_id is not True,
+        "own_test_set": split.has_own_test_set,
     }
+    if _allows_own_hashes(split, splitting, rows):
+        rows[HASHES] = _hashes(split, rows).view(np.int64)
+        fields["own_hashes"] = "always" if splitting.by_own_hash else "if secret"
     return Encoded(rows, names, fields, notes, untidy if names != untidy[1] else None)
 
 
@@ -119,6 +125,23 @@ def _sorted_codes(
         rows["client"] = np.full(len(samples), -1, dtype=np.int64)
         rows["client"][trained], names["client"] = array_fields.encoded(samples.client[trained])
     return rows, names, fields
+
+
+def _allows_own_hashes(split: Split, splitting: Splitting, rows: Mapping[str, np.ndarray]) -> bool:
+    """A cut by time depends on all samples. So do the clients, if a test set of whole IDs has left some out."""
+    if split.has_own_test_set:
+        return split.samples.time is None or split.validation is not None or not splitting.validation
+    has_lost_clients = TEST_CLIENT in rows and (rows[TEST_CLIENT] == NO_CLIENT).any()
+    return split.samples.time is None and (splitting.by_own_hash or not has_lost_clients)
+
+
+def _hashes(split: Split, rows: Mapping[str, np.ndarray]) -> np.ndarray:
+    """One for each sample. Those of a separate test set are never used."""
+    if (given := split.samples.hash) is not None:
+        return np.pad(given, (0, len(split.samples) - len(given)))
+    owners = rows.get("client", np.zeros(len(split.samples), dtype=np.int64))
+    contents = np.column_stack([splits.sample_hashes(rows["x"], rows["y"]).view(np.int64), rows["group"]])
+    return row_hashes(contents, owners=np.where(rows.get("test", False), NO_CLIENT, owners))
 
 
 def _among(names: Sequence[str], classes: Sequence[str]) -> np.ndarray:

@@ -111,6 +111,10 @@ class TextFiles(TextTask):
         names = tuple(name.strip() for name in self.column_names.split(",")) if self.column_names else None
         return Format(names=names, wanted=self._columns.named)
 
+    @property
+    def _holds_user_data(self) -> bool:
+        return True
+
     def external_files(self) -> dict[str, str]:
         """Fingerprints of what is read from outside the run folder; see `file_fingerprints`."""
         found = fingerprint("task.tokenizer", self.tokenizer, "tokenizer")

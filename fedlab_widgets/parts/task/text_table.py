@@ -13,6 +13,7 @@ from ...core.errors import BadInput
 from ...core.identifiers import alike, clean, in_order
 from ...readers import splits
 from ...readers.held_out_clients import TEST_CLIENT, named_sets
+from ...readers.samples.own_hashes import HASHES
 from ...readers.samples.sample_keys import is_given, with_keys
 from ...readers.samples.sample_table import SampleTable
 from ...readers.samples.splitting import Split, Splitting, split
@@ -142,6 +143,8 @@ def _with_keys(table: SampleTable, corpus: Corpus, origin: np.ndarray, splitting
     keyed = with_keys(table.only(has_key), given["split_by_time"], given["split_by_id"])
     ((name, ranks),) = keyed.keys.items()
     column: dict[str, Any] = {name.removesuffix("s"): np.pad(ranks, (0, (~has_key).sum()), constant_values=len(table))}
+    if keyed.hash is not None:
+        column["hash"] = np.pad(keyed.hash, (0, (~has_key).sum()))
     return replace(table, **column, notes=keyed.notes)
 
 
@@ -158,6 +161,9 @@ def _in_order_of_samples(
         return every
 
     rows = {name: of_all(name) for name in ("test", *parts.samples.keys)}
+    if HASHES in encoded.rows:
+        rows[HASHES] = of_all(HASHES)
+        rows[HASHES][~parts.used] = np.arange((~parts.used).sum())  # these never train, so any numbers will do
     rows |= {role: of_all(ROLES[role]) for role in corpus.values}
     names = {role: encoded.names[ROLES[role]] for role in corpus.values}
     if parts.validation:

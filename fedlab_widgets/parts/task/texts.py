@@ -37,6 +37,7 @@ from .supervised import Supervised
 from .text_table import tokenised
 
 CONTEXT, LONGEST = 256, 131_072
+OF_SPLIT = ("validation", "test_share", "ids_of_copies", "whole_persons", "own_test_set", "own_hashes")
 FOR_LABELS = {"favourable", "scale_targets", "kind", "loss", "metrics", "higher_is_better", "output", "probabilities",
               "positive"}
 
@@ -81,10 +82,10 @@ class Texts(TextTask, arrays.Arrays):
 
     def external_files(self) -> dict[str, str]:
         """Fingerprints of what is read from outside the run folder; see `file_fingerprints`."""
-        return fingerprint("task.tokenizer", self.tokenizer, "tokenizer")
+        return arrays.Arrays.external_files(self) | fingerprint("task.tokenizer", self.tokenizer, "tokenizer")
 
     def load(self) -> Data:
-        rows, fields = dict(arrays.rows_of(self)), self.data_fields()
+        rows, fields = self._split_rows(), self.data_fields()
         if self.models_language:
             fields["labels"] = ()
         elif self.kind != "classification":
@@ -125,7 +126,7 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
     warn_user(name, report.warnings)
 
     if "labels" not in rows:
-        fields = {key: fields[key] for key in ("validation", "test_share", "ids_of_copies", "whole_persons")}
+        fields = {key: value for key, value in fields.items() if key in OF_SPLIT}
         fields |= {"kind": "language", "metrics": ("perplexity", "accuracy")}
     elif corpus.kind == "regression" and (options.loss is None if scale_targets is None else scale_targets):
         fields |= array_fields.scaling(rows["labels"][~(rows["test"] | rows.get("validation", False))])

@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from ...core.errors import BadInput
-from ...core.identifiers import alike, clean
+from ...core.identifiers import alike, clean, spell
 from ..splits import hashes
+from .own_hashes import id_hashes
 from .sample_table import SampleTable
 
 if TYPE_CHECKING:
@@ -55,6 +56,9 @@ def with_keys(table: SampleTable, by_time: Any, by_id: Any, as_earlier: bool = F
             ids[name] = column.map(spellings).astype(object)
     table = table.noting(*spelling_notes(ids))
     ranks = _ranks(ids)
+    first = np.unique(ranks, return_index=True)[1]
+    names = [" ".join(map(spell, parts)) for parts in ids.iloc[first].itertuples(index=False)]
+    table = replace(table, hash=id_hashes(names)[ranks])
     return replace(table, id=_numbered_by_position(ranks) if by_id is True and not as_earlier else ranks)
 
 

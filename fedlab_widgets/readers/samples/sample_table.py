@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 
-COLUMNS = ("input", "target", "client", "group", "id", "time", "is_test", "is_validation", "index")
+COLUMNS = ("input", "target", "client", "group", "id", "time", "hash", "is_test", "is_validation", "index")
 
 
 @dataclass(frozen=True, eq=False)
@@ -22,12 +22,14 @@ class SampleTable:
         group: The sensitive attribute.
         id: The rank of each sample's ID, as `with_keys` gives it.
         time: The rank of each sample's time.
+        hash: A number for each sample that depends only on its ID, or else on the sample itself.
         is_test: The test set, if the data define it.
         is_validation: Likewise the validation set.
         has_separate_test_set: Whether the test samples were given apart, so that their clients may be misspelt.
         index: Each sample's position in the user's training data, if it is part of them and not at its own.
         order: For "target", "client" and "group", the order of their names, if the data declare one.
-        classes: All classes of a published dataset. They keep their numbers even if some have no samples.
+        classes: All classes of a published dataset or a schema. They keep their numbers even if some have no samples.
+        groups: Likewise all groups.
         notes: What the user must be told about these samples.
     """
 
@@ -37,12 +39,14 @@ class SampleTable:
     group: np.ndarray | None = None
     id: np.ndarray | None = None
     time: np.ndarray | None = None
+    hash: np.ndarray | None = None
     is_test: np.ndarray | None = None
     is_validation: np.ndarray | None = None
     has_separate_test_set: bool = False
     index: np.ndarray | None = None
     order: Mapping[str, Sequence[Any]] = field(default_factory=dict)
     classes: tuple[str, ...] = ()
+    groups: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
 
     def __len__(self) -> int:

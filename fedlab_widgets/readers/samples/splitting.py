@@ -12,6 +12,7 @@ from ...core.data.client_data import held_out_together
 from ...core.errors import BadInput
 from .. import splits
 from ..unlabelled import is_unlabelled
+from . import own_hashes
 from .sample_table import SampleTable
 
 SHORTEST_BLOCK = 10  # consecutive samples of a class, on average, from which the classes come in blocks
@@ -32,6 +33,7 @@ class Splitting:
         by_id: Likewise `split_by_id`.
         unlabelled: The label of samples that have none.
         follows_blocks: False cuts by time whatever the classes are, as versions up to 0.8 did.
+        by_own_hash: Whether each sample's `hash` decides its set and its client, even without secret noise.
         other_form: How else the reader takes a test set, for an error message.
     """
 
@@ -41,6 +43,7 @@ class Splitting:
     by_id: Any = None
     unlabelled: Any = None
     follows_blocks: bool = True
+    by_own_hash: bool = False
     other_form: str = ""
 
     @property
@@ -59,6 +62,7 @@ class Split(NamedTuple):
         spare: The mask of its unlabelled rows that may be trained on.
         has_named_test_set: Whether values of the client column, such as "test", have defined the test set.
         is_cut_within_classes: Whether the split by time was made within each class.
+        has_own_test_set: Whether the user or the data have defined the test set, so that none is drawn.
     """
 
     samples: SampleTable
@@ -67,6 +71,7 @@ class Split(NamedTuple):
     spare: np.ndarray
     has_named_test_set: bool = False
     is_cut_within_classes: bool = False
+    has_own_test_set: bool = False
 
 
 def split(table: SampleTable, splitting: Splitting) -> Split:
@@ -79,17 +84,20 @@ def split(table: SampleTable, splitting: Splitting) -> Split:
     validated = np.zeros(len(table), dtype=bool)
     if table.is_validation is not None:
         validated = table.is_validation
-        validation = replace(table, index=np.arange(len(table))).only(validated & labelled)
+        validation = replace(table, index=table.columns.get("index", np.arange(len(table)))).only(validated & labelled)
     table, has_named_test_set = _with_named_test_set(table, splitting, labelled & ~validated)
     used, spare = labelled & ~validated, ~labelled & ~validated
     if table.is_test is not None:
         spare &= ~table.is_test
     samples, is_cut_within_classes = table.only(used), False
+    has_own_test_set = samples.is_test is not None or isinstance(splitting.test, SampleTable)
     if isinstance(splitting.test, SampleTable):
         samples = _with_separate_test_set(samples, splitting.test)
+    elif samples.is_test is None and splitting.by_own_hash and samples.time is None:
+        samples = replace(samples, is_test=own_hashes.uniforms(samples.columns["hash"]) < splitting.test_share)
     elif samples.is_test is None and samples.keys:
         samples, is_cut_within_classes = with_test_set_by_keys(samples, splitting)
-    return Split(samples, validation, used, spare, has_named_test_set, is_cut_within_classes)
+    return Split(samples, validation, used, spare, has_named_test_set, is_cut_within_classes, has_own_test_set)
 
 
 def with_test_set_by_keys(samples: SampleTable, splitting: Splitting) -> tuple[SampleTable, bool]:
@@ -143,7 +151,7 @@ def _with_named_test_set(table: SampleTable, splitting: Splitting, used: np.ndar
 def _with_separate_test_set(samples: SampleTable, test: SampleTable) -> SampleTable:
     joined = SampleTable.joined([replace(samples, client=None), test])
     is_test = np.arange(len(joined)) >= len(samples)
-    own_columns: dict[str, Any] = {"client": samples.client, "id": samples.id, "time": samples.time}
+    own_columns: dict[str, Any] = {name: getattr(samples, name) for name in ("client", "id", "time", "hash")}
     return replace(joined, **own_columns, is_test=is_test, has_separate_test_set=True)
 
 

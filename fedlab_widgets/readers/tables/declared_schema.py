@@ -24,13 +24,12 @@ from ...core.data.metrics import BINARY, FROM_COUNTS, FROM_SUMS, default_metrics
 from ...core.errors import BadInput
 from ...core.identifiers import spell
 from ...core.spec.part import Spec
-from ...core.text import listed
-from . import site_split, table_schema
-from .cell_formats import is_number
-from .scale_check import FIX, MIN_SAMPLES, Moments, described, is_far
+from ..samples import own_hashes
+from . import table_schema
+from .declared_columns import DeclaredColumns, moments_of, rows_in_words
+from .scale_check import MIN_SAMPLES, Moments
 
 AUC = "roc_auc"
-SHOWN = 5   # wrong values of a column that a message lists
 
 
 def _by_column(kind: Any, expected: str) -> BeforeValidator:
@@ -54,7 +53,10 @@ Scale = tuple[float, PositiveFloat]   # mean and standard deviation
 
 
 class Schema(Spec):
-    """The columns, categories, labels and scales that the sites of a study agree on. Other columns are ignored.
+    """A table's columns, categories, labels and scales, declared in advance. Other columns are ignored.
+
+    The sites of a study agree on one. With `fl.from_file(path, schema=...)`, it keeps a table's statistics out of the
+    model and its export.
 
     A missing number counts as the column's mean, and a missing category as none of the categories. Values match in
     any case, and Y or true match yes, unless that is ambiguous.
@@ -170,11 +172,20 @@ class Schema(Spec):
         """The fields of a supervised task that follow from the schema, apart from its labels and groups."""
         fields: dict[str, Any] = {"kind": self.kind, "validation": self.validation, "favourable": self.favourable_index,
                                   "metrics": self.metrics or default_metrics(self.kind, 0)}
-        if self.outcome_scale:
-            fields |= {"width": 1, "target_mean": self.outcome_scale[:1], "target_std": self.outcome_scale[1:]}
         if self.positive is not None:
             fields["positive"] = self.labels.index(self.positive)
-        return fields
+        return fields | self.scale_fields()
+
+    def scale_fields(self) -> dict[str, Any]:
+        """Those of them that standardise the outcome of a regression."""
+        if not self.outcome_scale:
+            return {}
+        return {"width": 1, "target_mean": self.outcome_scale[:1], "target_std": self.outcome_scale[1:]}
+
+    @property
+    def columns(self) -> list[str]:
+        """The names of all that a table must have."""
+        return [*filter(None, (self.outcome, self.sensitive, self.id)), *dict(self.numbers), *dict(self.categories)]
 
     @property
     def features(self) -> tuple[str, ...]:
@@ -196,7 +207,7 @@ class Schema(Spec):
         scales = []
         for name in self.unscaled:
             if not (known := [site[name] for site in sites if name in site]):
-                raise BadInput(f"no site has {MIN_SAMPLES} values in column {name!r}; remove it from numbers, or "
+                raise BadInput(f"no table has {MIN_SAMPLES} values in column {name!r}; remove it from numbers, or "
                                "declare its mean and standard deviation")
             counts, means, variances = np.array(known).T
             mean = float(np.average(means, weights=counts))
@@ -227,7 +238,7 @@ class SiteTable:
     `as_earlier` reads spellings and decimal commas as they were read when an earlier version's site joined.
 
     Attributes:
-        validation: The number of validation samples, as in `site_split.Split`.
+        validation: The number of validation samples, as in `own_hashes.Split`.
         ids: A hash of each sample's ID, if the schema has that column.
         numbers: The values of each numeric column, without missing ones. They stay at the site.
         categories: The values that occur in each categorical column.
@@ -235,16 +246,19 @@ class SiteTable:
     """
 
     def __init__(self, path: str | Path, schema: Schema, as_earlier: bool = False,
-                 split_key: str | None = site_split.PUBLIC_KEY) -> None:
-        self.schema, self._as_earlier, self._problems = schema, as_earlier, list[str]()
-        self._frame = table_schema.read(Path(path), self.stored())
-        y, group, ids, columns = self._columns()
-        self.missing = Counter({name: int(np.isnan(values).sum()) for name, values in columns.items()})
-        hashes = site_split.row_hashes(np.column_stack([y, group, *columns.values()]), ids)
+                 split_key: str | None = own_hashes.PUBLIC_KEY) -> None:
+        self.schema, self._as_earlier = schema, as_earlier
+        self._columns = columns = DeclaredColumns(table_schema.read(Path(path), self.stored()), schema, self.stored())
+        self._require_values()
+        ids = self._ids(schema.id) if schema.id in columns.places else None
+        columns.refuse_problems()
+        y, group = columns.y, columns.group
+        self.missing = Counter({name: int(np.isnan(values).sum()) for name, values in columns.features.items()})
+        hashes = own_hashes.row_hashes(columns.values, ids)
         if split_key is None:
-            order, self.validation, tested = site_split.by_rank(hashes, schema.test)
+            order, self.validation, tested = own_hashes.by_rank(hashes, schema.test)
         else:
-            order, self.validation, tested = site_split.by_own_hash(hashes, ids, split_key, schema.validation,
+            order, self.validation, tested = own_hashes.by_own_hash(hashes, ids, split_key, schema.validation,
                                                                     schema.test)
         self._order, self.ids = order, None if ids is None else ids[order]
         self.y, self.group = y[order].astype(np.int64 if schema.labels else float), group[order].astype(np.int64)
@@ -254,90 +268,34 @@ class SiteTable:
                            "test and validation")
         self.sha256 = hashlib.sha256(hashes[order].tobytes()).hexdigest()
         self.moments = {name: moments for name in schema.unscaled
-                        if (moments := _moments(columns[name][order[:self.size]]))}
-        declared = dict(schema.numbers)
-        if schema.outcome_scale:
-            declared[schema.outcome], columns[schema.outcome] = schema.outcome_scale, y
-        self.numbers = {name: columns[name][~np.isnan(columns[name])] for name in declared}
-        self.categories = {name: [value for i, value in enumerate(values) if i in columns[name]]
+                        if (moments := moments_of(columns.features[name][order[:self.size]]))}
+        self.numbers = {name: values[~np.isnan(values)] for name, values in columns.numbers.items()}
+        self.categories = {name: [value for i, value in enumerate(values) if i in columns.features[name]]
                            for name, values in schema.categories}
-        self.far: dict[str, str] = {}
-        for name, scale in declared.items():
-            if scale and (own := _moments(columns[name])) and is_far(own, usual := (own[0], scale[0], scale[1] ** 2)):
-                self.far[name] = f"column {name!r} is {described(own)}, but is declared as {described(usual)}; {FIX}"
+        self.far = columns.far_from_scale()
 
     def stored(self, scales: Sequence[Scale] = ()) -> dict[str, Any]:
         """`Schema.stored`, as this table applies it."""
         return self.schema.stored(scales) | {"declared": not self._as_earlier}
 
-    def _columns(self) -> tuple[np.ndarray, np.ndarray, np.ndarray | None, dict[str, np.ndarray]]:
-        """The outcome, the group, any IDs and the features as numbers or codes, with NaN for an empty cell."""
-        schema, frame = self.schema, self._frame
-        roles = filter(None, (schema.outcome, schema.sensitive, schema.id))
-        names = [*roles, *dict(schema.numbers), *dict(schema.categories)]
-        self._places = table_schema.find_columns(frame.columns, names)
-        spare = [name for i, name in enumerate(frame.columns) if i not in self._places.values()]
-        fix = f"add it, or rename one of {spare!r:.200}" if spare else "add it"
-        self._problems += [f"the file has no column {name!r}; {fix}" for name in names if name not in self._places]
-        if len(frame) < MIN_SAMPLES:
-            self._problems.append(f"the file has {len(frame)} rows; a site needs at least {MIN_SAMPLES}")
-        y = self._column(schema.outcome, schema.labels, required=True)
-        group = self._column(schema.sensitive, schema.groups, required=True) if schema.sensitive else np.zeros(len(y))
-        columns = {name: self._column(name, ()) for name, _ in schema.numbers}
-        columns |= {name: self._column(name, categories) for name, categories in schema.categories}
-        ids = self._ids(schema.id) if schema.id in self._places else None
-        problems = [*dict.fromkeys(self._problems)]
-        if len(problems) > 1:
-            problems.insert(0, f"the file has {len(problems)} problems:")
-        if problems:
-            raise BadInput("\n- ".join(problems))
-        return y, group, ids, columns
+    def _require_values(self) -> None:
+        columns = self._columns
+        if len(columns.y) < MIN_SAMPLES:
+            columns.problems.append(f"the file has {len(columns.y)} rows; a site needs at least {MIN_SAMPLES}")
+        columns.problems += [_lacking(name, np.isnan(values)) for name, values in columns.roles.items()
+                             if np.isnan(values).any()]
 
     def _ids(self, name: str) -> np.ndarray:
-        cells = [cell or "" for cell in self._cells(name, ())]
-        ids = site_split.id_hashes(cells)
+        cells, problems = [cell or "" for cell in self._columns.cells(name)], self._columns.problems
+        ids = own_hashes.id_hashes(cells)
         if not all(cells):
-            self._problems.append(f"column {name!r} has no value in {_rows(np.array(cells) == '')}; fill it in, or "
-                                  "remove such rows")
+            problems.append(_lacking(name, np.array(cells) == ""))
         elif (persons := len(np.unique(ids))) < MIN_SAMPLES:
-            self._problems.append(f"column {name!r} has {persons} different IDs; a site needs at least {MIN_SAMPLES}")
+            problems.append(f"column {name!r} has {persons} different IDs; a site needs at least {MIN_SAMPLES}")
         return ids
 
-    def _column(self, name: str, allowed: Sequence[str], required: bool = False) -> np.ndarray:
-        """Positions in `allowed`, or without any the numbers. Problems are collected, and leave zeros."""
-        values = np.zeros(len(self._frame))
-        try:
-            if name in self._places:
-                values = self._codes(name, allowed) if allowed else self._numbers(name)
-        except BadInput as error:
-            self._problems.append(str(error))
-        if required and np.isnan(values).any():
-            self._problems.append(f"column {name!r} has no value in {_rows(np.isnan(values))}; fill it in, or remove "
-                                  "such rows")
-        return values
-
-    def _numbers(self, name: str) -> np.ndarray:
-        column = self._frame.iloc[:, self._places[name]]
-        try:
-            return table_schema.numbers(table_schema.converted(column, name, "number", self.stored()), "number")
-        except BadInput:   # which names only the first
-            cells = self._cells(name, ())
-            if not (words := [cell for cell in dict.fromkeys(cells) if cell and not is_number(cell)]):
-                raise
-            raise BadInput(f"column {name!r} contains {_located(words, cells)}; write a number, or leave the cell "
-                           "empty") from None
-
-    def _codes(self, name: str, allowed: Sequence[str]) -> np.ndarray:
-        cells, codes = self._cells(name, allowed), {None: math.nan} | {value: i for i, value in enumerate(allowed)}
-        if unknown := [cell for cell in dict.fromkeys(cells) if cell not in codes]:
-            self._problems.append(f"column {name!r} contains {_located(unknown, cells)}; use only {[*allowed]!r:.200}")
-        return np.array([codes.get(cell, 0) for cell in cells], dtype=float)
-
-    def _cells(self, name: str, allowed: Sequence[str]) -> list[str | None]:
-        return table_schema.role(self._frame, self.stored() | {"roles": {"any": name}}, "any", allowed) or []
-
     def features(self, scales: Sequence[Scale]) -> np.ndarray:
-        return table_schema.features(self._frame, self.stored(scales))[self._order]
+        return self._columns.encoded(self.stored(scales))[self._order]
 
     def counts(self, weights: np.ndarray | None = None) -> dict[str, np.ndarray]:
         """The samples by group, and within each by any label: those for training and validation, and the others."""
@@ -364,18 +322,5 @@ class SiteTable:
         return None if self.ids is None else np.unique(self.ids, return_inverse=True)[1]
 
 
-def _moments(values: np.ndarray) -> Moments | None:
-    known = values[~np.isnan(values)]
-    return (len(known), float(known.mean()), float(known.var())) if len(known) >= MIN_SAMPLES else None
-
-
-def _rows(mask: np.ndarray) -> str:
-    first, more = int(mask.argmax()) + 1, int(mask.sum()) - 1
-    return f"row {first} and {more:,} more" if more else f"row {first}"
-
-
-def _located(wrong: Sequence[str | None], cells: Sequence[str | None]) -> str:
-    found = [f"{value!r:.40} ({_rows(np.array(cells, dtype=object) == value)})" for value in wrong[:SHOWN]]
-    if len(wrong) > SHOWN:
-        found.append(f"{len(wrong) - SHOWN:,} other values")
-    return listed(found)
+def _lacking(name: str, rows: np.ndarray) -> str:
+    return f"column {name!r} has no value in {rows_in_words(rows)}; fill it in, or remove such rows"

@@ -13,6 +13,7 @@ import torch
 from ...core.data.client_data import Data
 from ...core.errors import BadInput
 from ..held_out_clients import TEST_CLIENT
+from ..samples.own_hashes import HASHES
 from ..tables.table_limits import require_memory
 from .chat import conversation_tokens, fitted, is_target
 from .text_corpus import Corpus, Tokens
@@ -191,6 +192,6 @@ def data_of(rows: Mapping[str, np.ndarray], tokenizer: str, notes: tuple[str, ..
         fields["test_client"] = torch.from_numpy(rows.get(TEST_CLIENT, rows["client"][rows["test"]]))
     if "validation" in rows:
         fields["is_validation"] = torch.from_numpy(rows["validation"][~rows["test"]])
-    for name in rows.keys() & ({"ids"} if "validation" in rows else {"ids", "times"}):
+    for name in rows.keys() & ({"ids", HASHES} if "validation" in rows else {"ids", HASHES, "times"}):
         fields[name] = torch.from_numpy(rows[name][~rows["test"]])
     return source.data(rows["test"], rows.get("group", np.zeros(len(lengths), np.int64)), rows.get("client"), **fields)

@@ -9,6 +9,7 @@ from pathlib import Path
 from ...core.errors import BadInput
 from ...core.spec.part import Spec, paths_in
 from ...core.user_code.file_digest import file_fingerprints
+from ...engine.build_world import split_task
 from ...experiments.editing import replace
 from ...experiments.experiment import Experiment
 from ...readers.text.model_folder import commit_of, repository_of
@@ -19,7 +20,7 @@ EXTERNAL = "external.json"
 def external_record(e: Experiment) -> dict[str, str]:
     """What a run stores: the fingerprints, and the commit of each model that is named as on the Hub."""
     commits = {_revision_key(name): commit_of(name) for name in _model_names(e).values()}
-    return file_fingerprints(e) | {key: commit for key, commit in commits.items() if commit}
+    return _fingerprints(e) | {key: commit for key, commit in commits.items() if commit}
 
 
 def with_recorded_revisions(folder: Path, e: Experiment) -> Experiment:
@@ -29,6 +30,13 @@ def with_recorded_revisions(folder: Path, e: Experiment) -> Experiment:
         if (commit := recorded.get(_revision_key(name))) and commit != commit_of(name):
             changes[path] = f"{repository_of(name)[0]}@{commit}"
     return replace(e, changes) if changes else e
+
+
+def _fingerprints(spec: Spec) -> dict[str, str]:
+    """Secret noise may give an experiment a split that depends on more than its task's fingerprint."""
+    if isinstance(spec, Experiment):
+        spec = spec.model_copy(update={"task": split_task(spec)})
+    return file_fingerprints(spec)
 
 
 def _model_names(e: Experiment) -> dict[str, str]:
@@ -54,7 +62,7 @@ def _recorded(folder: Path) -> dict[str, str]:
 def check_unchanged(folder: Path, spec: Spec, strict: bool) -> None:
     """Raise BadInput, or warn unless `strict`, if files differ from those that the run in `folder` began with."""
     recorded = _recorded(folder)
-    for what, now in file_fingerprints(spec).items() if recorded else ():
+    for what, now in _fingerprints(spec).items() if recorded else ():
         if (before := recorded.get(what, now)) != now:
             problem = f"{what} has changed since this run began (SHA-256 {before!s:.12}…, now {now:.12}…)"
             if strict:

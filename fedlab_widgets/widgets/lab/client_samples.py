@@ -15,7 +15,7 @@ from ...core.threads import one_thread
 from ...core.types import State
 from ...core.user_code.cpu_only import cpu_only
 from ...core.world import World
-from ...engine.build_world import rows_of, world_of
+from ...engine.build_world import rows_of, split_task, world_of
 from ...engine.metrics.evaluation import predict_alike, scored_clients
 from ...engine.plan import Plan
 from ...experiments.experiment import Experiment
@@ -66,7 +66,7 @@ def _obstacle(e: Experiment) -> str:
 
 def _with_inputs(e: Experiment, world: World) -> World:
     """The world with the task's images or texts in the place of their features."""
-    x = rows_of(e.task).x[world.shards.source]
+    x = rows_of(split_task(e)).x[world.shards.source]
     return replace(world, data=replace(world.data, x=x), shards=replace(world.shards, x=x))
 
 

@@ -18,7 +18,7 @@ from ....core.spec.part import parts_in
 from ....core.threads import one_thread
 from ....core.user_code.user_objects import runs_user_code
 from ....core.world import seed_of
-from ....engine.build_world import counted, rows_of, set_aside
+from ....engine.build_world import counted, rows_of, set_aside, split_task
 from ....engine.recording.federation_record import with_data, with_settings
 from ....engine.samples.sample_owners import owners_of
 from ....experiments.experiment import Experiment
@@ -49,7 +49,7 @@ class Preview:
     @classmethod
     def of(cls, e: Experiment) -> Preview:
         """Deals out the rows as the run will. Raises BadInput as the run would."""
-        return _dealt(e.task, e.partition, e.seed, e.net.public_rows)
+        return _dealt(split_task(e), e.partition, e.seed, e.net.public_rows)
 
     @classmethod
     def federation(cls, e: Experiment) -> Federation:

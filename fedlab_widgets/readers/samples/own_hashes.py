@@ -1,4 +1,4 @@
-"""How a site divides its rows into training, validation and test samples."""
+"""Splits by the hash of each row or ID, so that adding or removing one moves no other."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from typing import NamedTuple
 import numpy as np
 
 ID_PIECE = re.compile(r"\d+|[^\d\s_./-]+")  # a number, or a run of other characters than separators
+HASHES = "hashes"  # among a task's arrays. Its fingerprint omits them, so that stored runs find their data
 PUBLIC_KEY = ""  # of simulations, and of sites without a privacy budget
 
 
@@ -26,11 +27,15 @@ def by_own_hash(hashes: np.ndarray, ids: np.ndarray | None, key: str, validation
 
     With a secret key, the sizes of the three sets do not depend on the values in the rows either.
     """
-    units = hashes if ids is None else ids
-    draws = _digests((unit.to_bytes(8, "little") for unit in units.tolist()), key) / 2.0**64
+    draws = uniforms(hashes if ids is None else ids, key)
     is_tested = draws < test
     is_held_out = draws < test + (1 - test) * validation
     return Split(np.lexsort((hashes, -draws)), int(is_held_out.sum() - is_tested.sum()), int(is_tested.sum()))
+
+
+def uniforms(hashes: np.ndarray, key: str = PUBLIC_KEY) -> np.ndarray:
+    """A number in [0, 1) for each hash. The test set has the lowest."""
+    return _digests((each.to_bytes(8, "little") for each in hashes.view(np.uint64).tolist()), key) / 2.0**64
 
 
 def by_rank(hashes: np.ndarray, test: float) -> Split:
@@ -38,13 +43,14 @@ def by_rank(hashes: np.ndarray, test: float) -> Split:
     return Split(hashes.argsort(kind="stable"), None, int(len(hashes) * test))
 
 
-def row_hashes(rows: np.ndarray, ids: np.ndarray | None) -> np.ndarray:
-    """A hash of each row. Equal rows are numbered, so that they do not all end in the same split."""
+def row_hashes(rows: np.ndarray, ids: np.ndarray | None = None, owners: np.ndarray | None = None) -> np.ndarray:
+    """A hash of each row. An owner's equal rows are numbered, so that they do not all end in the same split."""
     import pandas as pd
 
     frame = pd.DataFrame(rows) if ids is None else pd.DataFrame(rows).assign(id=ids)
     hashes = pd.util.hash_pandas_object(frame, index=False)
-    return pd.util.hash_array(hashes.to_numpy() + hashes.groupby(hashes).cumcount().to_numpy(np.uint64))
+    copies = hashes.groupby(hashes if owners is None else [hashes, owners]).cumcount()
+    return pd.util.hash_array(hashes.to_numpy() + copies.to_numpy(np.uint64))
 
 
 def id_hashes(cells: Sequence[str]) -> np.ndarray:

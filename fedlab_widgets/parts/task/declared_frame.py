@@ -1,0 +1,202 @@
+"""Fills the table of samples from a frame whose scales and categories a schema declares."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from ...core.errors import BadInput
+from ...core.identifiers import alike, spell
+from ...readers import splits
+from ...readers.held_out_clients import named_sets
+from ...readers.report import REPORTS, warn_user
+from ...readers.samples.own_hashes import row_hashes
+from ...readers.samples.sample_table import SampleTable, declared_order
+from ...readers.samples.splitting import Splitting
+from ...readers.tables import role_columns, table_schema
+from ...readers.tables.declared_columns import DeclaredColumns, moments_of
+from ...readers.tables.declared_schema import Scale, Schema
+from ...readers.tables.frame_columns import gaps_of, values_of
+from ...readers.tables.frame_report import FrameReport
+from ...readers.tables.read_table import load_table
+from ...readers.tables.role_columns import UsedRows
+from ...readers.tables.table import Table
+from .arrays import Arrays, put_schema
+from .frame_plan import SPLIT_BY, check_count, leak_signs, tables_in
+from .objective import Options
+from .table_task import Arguments, table_task
+
+STATED = ("outcome", "sensitive", "favourable", "kind")  # by the schema
+UNDECLARED = {"exclude": (), "missing": "category", "withhold": True, "unlabelled": None, "scale_targets": None}
+READ = ("schema", "client", "test", "validation", *SPLIT_BY)
+
+
+class _Rows(NamedTuple):
+    """A table that fits the schema, and which of its rows have all that a sample needs."""
+
+    table: Table
+    columns: DeclaredColumns
+    client: Any  # the name of that column, or None
+    used: UsedRows
+
+
+def declared_task(load: Callable[[], Table], choices: Mapping[str, Any], name: str, keep_rows: bool) -> Arrays:
+    """The task of a table and a schema. `choices` are the arguments of `from_frame`. Raises BadInput."""
+    schema = _checked_schema(choices)
+    options = _options(schema, choices)
+    table = load()
+    rows = _rows(table, schema, choices.get("client") or table.client)
+    keys = _keys(rows, schema, choices)
+    check_count(rows.used, table)
+    used = rows.used.mask
+    moments = {column: moments_of(rows.columns.features[column][used]) for column in schema.unscaled}
+    scales = schema.pooled_scales([{column: found for column, found in moments.items() if found}])
+    samples = _samples(rows, schema, scales)
+
+    def held_out(argument: str, default: Any) -> Any:
+        given = default if choices.get(argument) is None else choices[argument]
+        if splits.is_share(given):
+            return given
+        if not (tables := tables_in(given)):
+            return splits.mask_of(given, len(used), "a frame, ", argument)[used]
+        clients = [*dict.fromkeys(map(str, samples.columns.get("client", ())))]
+        named = named_sets(given if isinstance(given, Mapping) else tables, clients)
+        return SampleTable.joined([_separate_set(argument, *each, rows, schema, scales) for each in named])
+
+    test, validation = held_out("test", table.tests or schema.test), held_out("validation", schema.validation)
+    splitting = Splitting(test, validation, *keys.values(), unlabelled=False, by_own_hash=True)
+    task, split, _, notes = table_task(
+        samples, Arguments(name, keep_rows, splitting, options, schema.favourable, False)
+    )
+
+    trained_or_tested = used.copy()
+    trained_or_tested[used] = split.used
+    fields = schema.scale_fields() | {"undeclared_scales": tuple(schema.unscaled)}
+    fields["used"] = "" if trained_or_tested.all() else splits.packed(trained_or_tested)
+    if not schema.labels:
+        fields["labels"] = (schema.outcome,)
+    task = task.model_copy(update=fields)
+    stored = schema.stored(scales)
+    stored["roles"]["client"] = rows.client and str(rows.client)
+    put_schema(task, stored)
+    REPORTS[task.sha256] = report = _report(rows, schema, task, keys, notes)
+    warn_user(name, filter(None, [report.aloud()]))
+    return task
+
+
+def _checked_schema(choices: Mapping[str, Any]) -> Schema:
+    schema = choices["schema"]
+    if not isinstance(schema, Schema):
+        raise BadInput(f"schema = {schema!r:.60} must be an fl.Schema")
+    for argument in STATED:
+        given, stated = choices.get(argument), getattr(schema, argument)
+        if given is not None and spell(given) != stated:
+            raise BadInput(f"{argument} = {given!r}, but the schema has {stated!r}; state it only in the schema")
+    for argument, default in UNDECLARED.items():
+        if (given := choices.get(argument, default)) is not default and given != default:
+            raise BadInput(
+                f"{argument} = {given!r:.60} cannot be used with a schema, which declares the features, labels and "
+                "scales; leave it out"
+            )
+    return schema
+
+
+def _options(schema: Schema, choices: Mapping[str, Any]) -> Options:
+    """An argument of the reader replaces the schema's field of the same name."""
+    own = {key: value for key, value in choices.items() if key not in (*READ, *STATED, *UNDECLARED)}
+    declared = {"metrics": schema.metrics or None, "positive": schema.positive}
+    return Options(schema.kind, **declared | {key: value for key, value in own.items() if value is not None})
+
+
+def _rows(table: Table, schema: Schema, client: Any) -> _Rows:
+    """Raises BadInput with every way in which the table does not fit the schema."""
+    if table.join:
+        raise BadInput("join cannot be used with a schema; merge the tables with pandas first")
+    names = [schema.outcome] * bool(schema.labels) + [*filter(None, [schema.sensitive]), *dict(schema.categories)]
+    as_text = [table.frame.columns[i] for i in table_schema.find_columns(table.frame.columns, names).values()]
+    frame = table.frame.copy(deep=False)
+    for name, column in zip(as_text, table.written(as_text), strict=True):
+        frame[name] = column.array
+    columns = DeclaredColumns(frame, schema, schema.stored())
+    columns.refuse_problems()
+
+    used = UsedRows(len(frame))
+    for role, (name, values) in zip(("outcome", "sensitive"), columns.roles.items(), strict=False):
+        used.drop(np.isnan(values), f"no value in {name} (the {role} column)")
+    if client is not None:
+        client = role_columns.column_named(table, "client", client)
+        used.drop(gaps_of(table.identifiers(client, merge=False)), f"no value in {client} (the client column)")
+    return _Rows(table, columns, client, used)
+
+
+def _keys(rows: _Rows, schema: Schema, choices: Mapping[str, Any]) -> dict[str, Any]:
+    """`split_by_time` and `split_by_id`, with their values for the rows that are used. Rows without one are dropped."""
+    given = {key: choices.get(key) for key in SPLIT_BY}
+    if schema.id is not None:
+        if not (given["split_by_id"] is None or np.array_equal(given["split_by_id"], schema.id)):
+            raise BadInput(f"split_by_id is given, but the schema has id = {schema.id!r}; leave it out")
+        given["split_by_id"] = rows.table.frame.columns[rows.columns.places[schema.id]]
+    keys = {key: role_columns.split_values(rows.table, key, each) for key, each in given.items()}
+    frames = {key: values for key, values in keys.items() if not isinstance(values, bool | None)}
+    for key, values in frames.items():
+        rows.used.drop(values.isna().any(axis=1).to_numpy(), f"no value for {key}")
+    return keys | {key: values[rows.used.mask] for key, values in frames.items()}
+
+
+def _samples(rows: _Rows, schema: Schema, scales: tuple[Scale, ...]) -> SampleTable:
+    columns, used = rows.columns, rows.used.mask
+    target = columns.y[used]
+    samples = SampleTable(
+        columns.encoded(schema.stored(scales))[used],
+        target=np.array(schema.labels)[target.astype(int)] if schema.labels else target,
+        group=np.array(schema.groups)[columns.group[used].astype(int)] if schema.sensitive else None,
+        index=used.nonzero()[0],
+        classes=schema.labels,
+        groups=schema.groups if schema.sensitive else (),
+    )
+    if rows.client is not None:
+        client = values_of(rows.table.identifiers(rows.client, merge=False)[used]).ordered
+        samples = replace(samples, client=np.asarray(client), order=declared_order(client=client))
+    return replace(samples, hash=row_hashes(columns.values[used], owners=samples.client))
+
+
+def _separate_set(
+    argument: str, client: Any, given: Any, trained: _Rows, schema: Schema, scales: tuple[Scale, ...]
+) -> SampleTable:
+    """The samples of a file or frame in `test=` or `validation=`. They belong to `client`, unless a column says."""
+    table = load_table(Path(given)) if isinstance(given, (str, os.PathLike)) else Table.of(given)
+    try:
+        rows = _rows(table, schema.model_copy(update={"id": None}), table.column(trained.client))
+    except BadInput as error:
+        raise BadInput(f"{argument}: {error}") from None
+    if not rows.used.mask.any():
+        raise BadInput(f"{argument} has no usable rows. Each needs a value in {' and '.join(rows.columns.roles)}.")
+    warn_user(argument, role_columns.left_out_sentences(rows.used.dropped))
+    samples = replace(_samples(rows, schema, scales), index=None, hash=None)
+    return samples if rows.client is not None else samples.of_client(client)
+
+
+def _report(rows: _Rows, schema: Schema, task: Arrays, keys: Mapping[str, Any], notes: list[str]) -> FrameReport:
+    table, columns = rows.table, rows.columns
+    numeric = table_schema.find_columns(table.frame.columns, [*columns.numbers]).values()
+    notes = [*table.notes, *notes, *columns.far_from_scale().values(), *alike(rows.client, task.clients)]
+    notes += filter(None, (table.column_notes.get(table.frame.columns[i]) for i in numeric))
+    if all(each is None for each in keys.values()):
+        outcome = table.frame.columns[columns.places[schema.outcome]]
+        notes += leak_signs(table.frame, (outcome, rows.client, table.client), columns.numbers).values()
+    gaps = {name: int(np.isnan(values).sum()) for name, values in (columns.roles | columns.features).items()}
+    return FrameReport(
+        rows_read=len(table.frame),
+        rows_used=int(rows.used.mask.sum()),
+        dropped=rows.used.dropped,
+        features=schema.features,
+        missing={name: count for name, count in gaps.items() if count},
+        unused={},
+        clients=task.clients,
+        notes=tuple(dict.fromkeys(note.removesuffix(".") for note in notes)),
+    )
