@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from ..core.spec.auto import has_flag
 from ..core.spec.part import Part, built_in_name, parts_in
 
 # (slot, name) -> the fields that are settings; the others describe or fingerprint the object.
@@ -28,7 +29,7 @@ def supplied_in(value: Any) -> Part | None:
 def hidden_fields(cls: Any) -> tuple[str, ...]:
     """The fields of a spec class that forms and summaries omit."""
     if not is_supplied(cls):
-        return ()
+        return tuple(name for name, field in cls.model_fields.items() if has_flag(field, "from_python"))
     return tuple(name for name in cls.model_fields if name not in SUPPLIED[cls.slot, cls.name])
 
 

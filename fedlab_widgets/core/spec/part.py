@@ -155,6 +155,7 @@ class Spec(BaseModel, metaclass=_SpecType):
 
 # The `json_schema_extra` of a field that a released part gains: the JSON of existing experiments stays the same.
 OMIT_DEFAULT: dict[str, Any] = {"omit_default": True}
+FROM_PYTHON = OMIT_DEFAULT | {"from_python": True}   # likewise for one that no form offers
 
 # Methods that parts of users' own may have under an earlier name.
 EARLIER_NAMES = {"lacks": "problems_with_data", "shows": "views", "heard": "local_memory", "at_home": "kept_at_client",

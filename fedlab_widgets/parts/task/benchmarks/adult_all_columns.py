@@ -13,15 +13,15 @@ from ....core.data.public_sizes import Sizes
 from ....core.spec.part import part
 from ....readers.shipped import _ADULT as COLUMNS
 from ....readers.shipped import _read as read_file
-from ..base import Classification
 from .client_samples import federated_data, shuffled, standardised
+from .named_dataset import NamedDataset
 
 SPLITS = {"official": "their official split", "random": "a random fifth of the training file as the test set",
           "pooled": "all samples for both training and testing"}
 
 
 @part
-class AdultAllColumns(Classification):
+class AdultAllColumns(NamedDataset):
     """UCI Adult with all 14 columns, including sex, education and the census weight, as many papers use it.
 
     Features are float32 [n, 108] with one-hot categories, or [n, 100] with "drop-first"; "standardised" also

@@ -12,16 +12,17 @@ from ....core.data.public_sizes import Sizes
 from ....core.random import seeds
 from ....core.spec.part import part
 from ....readers.shipped import _read
-from ..base import NODE, Classification
+from ..base import NODE
 from ..graph import neighbourhoods
 from .client_samples import numbers_among
+from .named_dataset import NamedDataset
 
 TURNOUT = 0.52, 0.62   # about the tertiles
 TEST_SHARE = 0.2
 
 
 @part
-class Counties(Classification):
+class Counties(NamedDataset):
     """Node classification on a real graph: voter turnout in US counties in 1980, with one state per client.
 
     Adjacent counties of one state are linked. Their standardised features are college education, home ownership and

@@ -22,7 +22,7 @@ from ....core.machine import memory
 from ....core.text import size
 from ....readers.cache_folder import cache_folder
 from ....readers.download_sources import DOWNLOADING, Progress, Unreachable
-from ..base import Classification
+from .named_dataset import NamedDataset
 
 Prepared = dict[str, np.ndarray]
 
@@ -35,7 +35,7 @@ class DownloadError(BadInput):
     """A named dataset could not be downloaded, or its files are not as expected."""
 
 
-class Downloadable(Classification):
+class Downloadable(NamedDataset):
     """A named dataset. Only `download` uses the network; everything else reads one prepared file in the cache."""
 
     title: ClassVar[str]

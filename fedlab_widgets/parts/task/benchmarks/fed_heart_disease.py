@@ -11,16 +11,16 @@ from ....core.data.client_data import Data
 from ....core.data.public_sizes import Sizes
 from ....core.spec.part import part
 from ....readers.shipped import _read as read_file
-from ..base import Classification
 from .client_samples import federated_data
 from .medical import HEART_CATEGORIES, HEART_COLUMNS, HOSPITALS
+from .named_dataset import NamedDataset
 
 TRAIN_SHARE, SPLIT_SEED = 0.66, 43
 COLUMNS = HEART_COLUMNS[:HEART_COLUMNS.index("slope")]
 
 
 @part
-class FedHeartDisease(Classification):
+class FedHeartDisease(NamedDataset):
     """Fed-Heart-Disease: the four hospitals of the heart disease data, split and encoded as in FLamby.
 
     The hospitals have 199, 172, 30 and 85 training patients, and 254 are the test set. The features [n, 13] include

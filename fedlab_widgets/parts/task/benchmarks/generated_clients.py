@@ -11,15 +11,15 @@ from ....core.data.client_data import Data
 from ....core.data.public_sizes import Sizes
 from ....core.random import seeds
 from ....core.spec.part import part
-from ..base import Classification
 from .client_samples import federated_data, positions
+from .named_dataset import NamedDataset
 
 FEATURES, CLASSES = 60, 10
 CUBE_CLIENTS, PER_CLIENT = 4, 1000
 
 
 @part
-class SyntheticClients(Classification):
+class SyntheticClients(NamedDataset):
     """Synthetic(alpha, beta): clients with their own linear models and feature distributions, and unequal sizes.
 
     Client k draws u from N(0, alpha²) and B from N(0, beta²), then weights [60, 10] and biases from N(u, 1) and a
@@ -70,7 +70,7 @@ class SyntheticClients(Classification):
 
 
 @part
-class Cube(Classification):
+class Cube(NamedDataset):
     """FCUBE: points in a cube, of which each of four clients holds two opposite octants.
 
     Features [n, 3] are uniform in [-1, 1], and the label is 1 where the first is negative. Clients have 1,000 points

@@ -15,9 +15,9 @@ from ....core.data.client_data import Data
 from ....core.data.public_sizes import Sizes
 from ....core.spec.part import part
 from ....readers.shipped import _read as read_file
-from ..base import Classification, Task
 from ..needs_classes import incompatibilities
 from .client_samples import federated_data, positions, scales_of, shuffled, standardised
+from .named_dataset import NamedDataset
 
 HOSPITALS = {"Cleveland": "cleveland", "Hungary": "hungarian", "Switzerland": "switzerland", "Long Beach VA": "va"}
 HEART_COLUMNS = "age sex cp trestbps chol fbs restecg thalach exang oldpeak slope ca thal num".split()
@@ -25,7 +25,7 @@ HEART_CATEGORIES = {"cp": (1, 2, 3, 4), "restecg": (0, 1, 2)}
 
 
 @part
-class HeartDisease(Classification):
+class HeartDisease(NamedDataset):
     """Heart disease: diagnose 740 patients of four hospitals, one client per hospital.
 
     Features have shape [n, 14], or [n, 15] with sex; label 1 means disease. As in FLamby, the columns slope, ca and
@@ -71,7 +71,7 @@ class HeartDisease(Classification):
 
 
 @part
-class Parkinsons(Task):
+class Parkinsons(NamedDataset):
     """Parkinsons telemonitoring: predict a symptom score from voice recordings, one client per patient.
 
     The features [n, 18] are age, days in the trial and 16 voice measures. The target is the UPDRS score, standardised
@@ -112,7 +112,7 @@ class Parkinsons(Task):
                               feature_scales=scales_of(columns, features, ~test))
 
     def loss(self, outputs: Tensor, y: Tensor) -> Tensor:
-        return (outputs.reshape(y.shape) - y) ** 2
+        return super().loss(outputs, y) if self._has_own_loss else (outputs.reshape(y.shape) - y) ** 2
 
     def misfits(self, e: Any) -> Iterable[str]:
         return incompatibilities(e, self.kind)

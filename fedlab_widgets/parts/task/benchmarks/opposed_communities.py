@@ -12,8 +12,9 @@ from ....core.data.client_data import Data
 from ....core.data.public_sizes import Sizes, training_size
 from ....core.random import seeds
 from ....core.spec.part import part
-from ..base import NODE, Classification
+from ..base import NODE
 from ..graph import around
+from .named_dataset import NamedDataset
 
 NEAR, FAR = 0.08, 0.01    # chances of an edge between two nodes of a client: of one label, and of two
 COLUMNS, SIGN = 32, 0.4   # features of a node, and how much of the sign of its label is among their noise
@@ -21,7 +22,7 @@ TEST_SHARE = 0.2
 
 
 @part
-class OpposedCommunities(Classification):
+class OpposedCommunities(NamedDataset):
     """Node classification with one graph per client, in two communities that label the same features differently.
 
     Each of the `clients` graphs has `nodes` nodes with float32 features [nodes, 32] and uniform labels. Graphs follow a

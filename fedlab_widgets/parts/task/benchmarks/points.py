@@ -13,14 +13,14 @@ from ....core.data.client_data import Data
 from ....core.data.public_sizes import Sizes, training_size
 from ....core.random import seeds
 from ....core.spec.part import part
-from ..base import Classification
+from .named_dataset import NamedDataset
 
 TEST_SHARE = 0.3
 WINDOW = 2.6     # of standardised points nearly all lie within
 
 
 @part
-class Points(Classification):
+class Points(NamedDataset):
     """Two classes of points in the plane (moons, circles or Gaussians), for visualising the decision boundary.
 
     Features are standardised float32 [n, 2]. The classes, 0 (blue) and 1 (orange), are balanced, and there is no

@@ -10,7 +10,7 @@ from ....core.data.client_data import Data
 from ....core.data.public_sizes import Sizes
 from ....core.spec.part import part
 from ....readers import shipped as readers
-from ..base import Classification
+from .named_dataset import NamedDataset
 from .pixels import unit_pixels
 
 
@@ -32,7 +32,7 @@ def _by_pixel(images: torch.Tensor, train: torch.Tensor) -> torch.Tensor:
 
 
 @part
-class Adult(Classification):
+class Adult(NamedDataset):
     """UCI Adult: predict an income above 50,000 dollars from 1994 US census data.
 
     Uses the official split of 32,561 training and 16,281 test samples. Features are float32 [n, about 90], label 1
@@ -65,7 +65,7 @@ class Adult(Classification):
 
 
 @part
-class Mnist(Classification):
+class Mnist(NamedDataset):
     """MNIST: handwritten digits, with 60,000 training and 10,000 test images.
 
     Images are standardised float32 [n, 1, 28, 28] (220 MB in memory) with labels 0 to 9 and no sensitive attribute.
@@ -111,7 +111,7 @@ class Mnist(Classification):
 
 
 @part
-class Digits(Classification):
+class Digits(NamedDataset):
     """Digits: 1,797 handwritten digits of 8 x 8 pixels, small enough to train in seconds.
 
     Images are standardised float32 [n, 1, 8, 8] with labels 0 to 9 and no sensitive attribute. A fifth is the test set.

@@ -9,7 +9,7 @@ from ....core.data.client_data import Data
 from ....core.data.public_sizes import Sizes, training_size
 from ....core.random import seeds
 from ....core.spec.part import part
-from ..base import Classification
+from .named_dataset import NamedDataset
 
 MEANS = ((-2.0, -2.0), (2.0, 2.0))                                          # of label 0, of label 1
 COVARIANCES = (((10.0, 1.0), (1.0, 3.0)), ((5.0, 1.0), (1.0, 5.0)))
@@ -18,7 +18,7 @@ GROUPS = ("A", "B")
 
 
 @part
-class TwoGaussians(Classification):
+class TwoGaussians(NamedDataset):
     """Two Gaussian classes in the plane, with a sensitive attribute that nearly always equals the label.
 
     Features are unscaled float32 [n, 2]. Labels 0 and 1 are balanced, and 1 is favourable. With probability `agree`, a

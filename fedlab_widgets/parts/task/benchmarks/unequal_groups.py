@@ -9,7 +9,7 @@ from ....core.data.client_data import Data
 from ....core.data.public_sizes import KEPT, Sizes
 from ....core.random import seeds
 from ....core.spec.part import part
-from ..base import Classification
+from .named_dataset import NamedDataset
 
 SHARES = (0.7, 0.2, 0.1)    # of the clients, by group
 QUESTIONS = (5, 20, 80)     # features that a group's label depends on
@@ -18,7 +18,7 @@ TEST_ROWS = 1000            # of each group
 
 
 @part
-class UnequalGroups(Classification):
+class UnequalGroups(NamedDataset):
     """Synthetic data with three groups (70, 20 and 10% of the clients), where smaller groups are harder to learn.
 
     Features are float32 [n, 105]. Each group has its own standard normal features (5, 20 and 80) and zeros for those of

@@ -1,0 +1,104 @@
+"""The base of the datasets that the package names. They take `loss=` and `metrics=` as the user's own data do."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from pydantic import Field, model_validator
+from torch import Tensor
+
+from ....core.data.client_data import Data
+from ....core.data.metrics import Metric
+from ....core.fast.weighted import ClassWeights
+from ....core.spec.part import FROM_PYTHON
+from ..arrays import Arrays
+from ..base import Classification, OutputSpec
+from ..objective import Objective, Options
+
+if TYPE_CHECKING:
+    from pydantic.fields import FieldInfo
+
+SCORING = ("metrics", "higher_is_better", "objective")  # the fields that `Options` gives values
+
+
+class NamedDataset(Classification):
+    """Leaves a given loss and metrics to a task on the user's arrays, which defines what they mean."""
+
+    kind: ClassVar[str] = "classification"
+
+    metrics: tuple[str, ...] = Field(
+        (), json_schema_extra=FROM_PYTHON, description="the metrics to record, as in `fl.from_datasets`"
+    )
+    higher_is_better: bool | None = Field(
+        None, json_schema_extra=FROM_PYTHON, description="direction of the first metric, if its name does not imply it"
+    )
+    objective: Objective | None = Field(None, json_schema_extra=FROM_PYTHON, description="your loss and functions")
+
+    @classmethod
+    def _arguments(cls) -> dict[str, FieldInfo]:
+        fields = cls.model_fields
+        own = {name: field for name, field in fields.items() if name not in SCORING}
+        loss: Any = Field(None, description="the training loss, as in `fl.from_datasets`")
+        return own | {"loss": loss} | {name: fields[name] for name in ("metrics", "higher_is_better")}
+
+    @model_validator(mode="before")
+    @classmethod
+    def _with_objective(cls, fields: Any) -> Any:
+        if not isinstance(fields, dict):
+            return fields
+        fields = dict(fields)
+        loss, metrics = fields.pop("loss", None), fields.get("metrics")
+        if (held := fields.get("objective")) is not None and loss is None:
+            return fields | {"objective": getattr(held, "objective", held)}  # printed code passes the user's task
+        if loss is None and not metrics:
+            return fields | {"metrics": ()}
+        found = Options(cls.kind, loss, metrics or None, fields.get("higher_is_better")).fields(cls.kind, 0)
+        return fields | {name: found[name] for name in SCORING} | ({} if metrics else {"metrics": ()})
+
+    def _scorer(self, data: Data | None = None) -> Arrays:
+        """A task without samples that has this loss and these metrics."""
+        fields = {name: getattr(self, name) for name in SCORING}
+        return Arrays.model_construct(kind=self.kind, width=data and data.outputs, **fields)
+
+    @property
+    def _has_own_loss(self) -> bool:
+        return self.objective is not None and self.objective.value.loss is not None
+
+    @property
+    def by_cross_entropy(self) -> bool:
+        if self.kind != "classification" or type(self).loss is not NamedDataset.loss:  # a subclass may have its own
+            return False
+        return not self._has_own_loss or self._scorer().by_cross_entropy
+
+    @property
+    def needs_whole_batch(self) -> bool:
+        return self._has_own_loss and self._scorer().needs_whole_batch
+
+    @property
+    def output_spec(self) -> OutputSpec:
+        return self._scorer().output_spec if self._has_own_loss else super().output_spec
+
+    @property
+    def _own_loss_name(self) -> str:
+        return self._scorer()._own_loss_name
+
+    def loss_weights(self, single_logit: bool) -> ClassWeights | None:
+        return self._scorer().loss_weights(single_logit) if self._has_own_loss else None
+
+    def loss(self, outputs: Tensor, y: Tensor) -> Tensor:
+        return self._scorer().loss(outputs, y) if self._has_own_loss else super().loss(outputs, y)
+
+    def batch_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
+        return (self._scorer(data) if self._has_own_loss else super()).batch_loss(outputs, y, data)
+
+    def summed_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
+        return (self._scorer(data) if self._has_own_loss else super()).summed_loss(outputs, y, data)
+
+    def additive_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
+        return (self._scorer(data) if self._has_own_loss else super()).additive_loss(outputs, y, data)
+
+    def check_outputs(self, outputs: Any, y: Tensor, data: Data) -> None:
+        (self._scorer(data) if self._has_own_loss else super()).check_outputs(outputs, y, data)
+
+    def scoring(self, data: Data) -> tuple[Metric, ...]:
+        return (self._scorer(data) if self.metrics else super()).scoring(data)
