@@ -20,6 +20,7 @@ COMPAT = {
     "__init__": "core",
     "earlier_adamw": "core",
     "earlier_custom_parts": "runs",
+    "earlier_datasets": "readers",
     "earlier_folders": "readers",
     "earlier_gaps": "disparity",
     "earlier_person_masks": "parts",

@@ -107,6 +107,14 @@ class Data:
         """The positions of the samples that may be trained on."""
         return torch.arange(len(self.y)) if self.is_validation is None else (~self.is_validation).nonzero()[:, 0]
 
+    def with_validation_set(self, count: int) -> Data:
+        """The data whose last samples are the user's validation set. Their IDs and hashes may still be missing."""
+        own = len(self.y) - count
+        ids = None if self.ids is None else torch.nn.functional.pad(self.ids[:own], (0, count))
+        # These samples never train, so any numbers will do.
+        hashes = None if self.hashes is None else torch.cat([self.hashes[:own], torch.arange(count)])
+        return replace(self, is_validation=torch.arange(len(self.y)) >= own, ids=ids, hashes=hashes, times=None)
+
     def to(self, device: torch.device, dtype: torch.dtype) -> Data:
         move = {k: v.to(device, dtype if v.dtype.is_floating_point else v.dtype)
                 for k, v in vars(self).items() if isinstance(v, (Tensor, LazyInputs))}

@@ -171,7 +171,8 @@ class Pretrained(Net):
         if originals is None or self.module and originals.kind != "images":
             raise BadInput(
                 f"net = {self.title} preprocesses original images or texts, which task = {task.name} does not have; "
-                "read them with fl.from_folder or fl.from_texts, or pass a module that takes the task's tensors"
+                "use fl.from_folder, fl.from_texts or a Dataset of texts or unnormalised images, or pass a module that "
+                "takes the task's tensors"
             )
         return originals
 

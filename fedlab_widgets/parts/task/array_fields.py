@@ -51,8 +51,8 @@ def features(field: str, values: Any) -> tuple[np.ndarray, bool]:
     return x, given.dtype.kind in "iu"
 
 
-def per_sample(field: str, values: Any, samples: int, scalar: bool = True) -> np.ndarray:
-    """One value per sample, or one array unless `scalar`, with nothing missing."""
+def per_sample(field: str, values: Any, samples: int, scalar: bool = True, gaps: bool = False) -> np.ndarray:
+    """One value per sample, or one array unless `scalar`. Values may be missing only with `gaps`."""
     import pandas as pd
 
     try:
@@ -61,7 +61,7 @@ def per_sample(field: str, values: Any, samples: int, scalar: bool = True) -> np
         raise BadInput(f"{field} has entries of different lengths. Pad them, or use fl.from_datasets.") from None
     if (array.shape if scalar else array.shape[:1]) != (samples,):
         raise BadInput(f"{field} has shape {array.shape}, but X has {samples} samples; pass one value per sample")
-    if pd.isna(array).any():
+    if not gaps and pd.isna(array).any():
         raise BadInput(f"{field} has missing values; drop these samples or assign them a separate value")
     return array
 

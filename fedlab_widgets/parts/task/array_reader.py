@@ -14,7 +14,7 @@ from ...core.spec.keywords import keyword_hints
 from ...readers import splits
 from ...readers.report import warn_user
 from ...readers.samples.sample_table import SampleTable, declared_order
-from ...readers.samples.splitting import Splitting
+from ...readers.samples.splitting import Splitting, without_gaps
 from ...readers.unlabelled import is_unlabelled
 from .array_fields import features, per_sample
 from .arrays import UNTITLED, Arrays
@@ -52,7 +52,7 @@ def from_arrays(
     """Create a task from arrays or tensors.
 
     Class labels, groups and clients may be numbers or strings. Their sorted values become their names; an ordered
-    categorical keeps its order.
+    categorical keeps its order. Samples without a target, group, client, time or ID are left out, with a warning.
 
     In a split by time or ID, `test` and `validation` are rounded to whole times or IDs, so a client with only one has
     no validation samples. Times give one cutoff for the whole test set, and `split_by_time=True` one per client. If the
@@ -91,7 +91,7 @@ def from_arrays(
         The task, for `fl.Experiment(task=...)`.
 
     Raises:
-        BadInput: For unequal lengths, missing values, fewer than 10 samples, a single class, or an unknown
+        BadInput: For unequal lengths, missing features, fewer than 10 samples, a single class, or an unknown
             `favourable` or `positive`.
 
     Example:
@@ -104,9 +104,9 @@ def from_arrays(
     x, integer_inputs = features("X", X)
     table = SampleTable(
         x,
-        target=None if y is None else per_sample("y", y, len(x), scalar=False),
-        group=None if group is None else per_sample("group", group, len(x)),
-        client=None if client is None else per_sample("client", client, len(x)),
+        target=None if y is None else per_sample("y", y, len(x), scalar=False, gaps=True),
+        group=None if group is None else per_sample("group", group, len(x), gaps=True),
+        client=None if client is None else per_sample("client", client, len(x), gaps=True),
         order=declared_order(target=y, group=group, client=client),
     )
     splitting = Splitting(
@@ -117,6 +117,7 @@ def from_arrays(
         unlabelled,
         other_form="(X, y), ",
     )
+    table, splitting = without_gaps(table, splitting)
     made = table_task(table, Arguments(name, keep_rows, splitting, options, favourable, scale_targets))
     spellings = [note for column, names in made.names.items() for note in alike(column, names)]
     warn_user(name, [*made.notes, *spellings, *_scale_notes(x, integer_inputs)])

@@ -7,7 +7,7 @@ import ast
 import dataclasses
 import hashlib
 from collections.abc import Callable, Iterable
-from typing import Any, Literal
+from typing import Any
 from weakref import finalize
 
 import numpy as np
@@ -77,11 +77,6 @@ class Arrays(Supervised):
                               description="for image files: whether not even their features may be written to disk")
     byte_texts: bool = Field(False, title="byte texts", json_schema_extra=OMIT_DEFAULT,
                              description="whether the features are the bytes of short texts")
-    own_test_set: bool = Field(False, title="own test set", json_schema_extra=OMIT_DEFAULT,
-                               description="whether the test set was given, and not drawn")
-    own_hashes: Literal["never", "if secret", "always"] = Field(
-        "never", title="own hashes", json_schema_extra=OMIT_DEFAULT,
-        description="when a sample's or ID's own hash decides its set and its client: always, or under secret noise")
     undeclared_scales: tuple[str, ...] | None = Field(
         None, title="undeclared scales", json_schema_extra=OMIT_DEFAULT,
         description="if there is a schema, the numeric columns whose scales were taken from the data")
@@ -135,15 +130,10 @@ class Arrays(Supervised):
     def _has_schema(self) -> bool:
         return self.undeclared_scales is not None
 
-    def _for_secret_noise(self) -> Arrays:
-        return self.model_copy(update={"own_hashes": "always"}) if self.own_hashes == "if secret" else self
-
     def _jointly_drawn_sets(self, validation: float | None) -> list[str]:
-        if self.own_hashes == "always":
-            return []
-        is_site_split = "held_out" in ROWS.get(self.sha256, {})
-        has_own = {"test": self.own_test_set or is_site_split, "validation": is_site_split and validation is None}
-        return [name for name in super()._jointly_drawn_sets(validation) if not has_own[name]]
+        if "held_out" in ROWS.get(self.sha256, {}):   # simulated sites have split their own files
+            return ["validation"] if validation else []
+        return super()._jointly_drawn_sets(validation)
 
     def _split_rows(self) -> dict[str, np.ndarray]:
         """The arrays, with the test set that the samples' own hashes give, if these decide."""
@@ -285,12 +275,7 @@ def task_of(rows: dict[str, np.ndarray], names: dict[str, tuple[str, ...]], titl
 def _with_validation_samples(data: Data, samples: dict[str, torch.Tensor]) -> Data:
     """The data with the user's validation set after the training samples."""
     joined: dict[str, Any] = {name: torch.cat([vars(data)[name], values]) for name, values in samples.items()}
-    is_validation = torch.arange(len(joined["y"])) >= len(data.y)
-    if data.ids is not None:   # only those of training samples are used
-        joined["ids"] = torch.nn.functional.pad(data.ids, (0, int(is_validation.sum())))
-    if data.hashes is not None:   # these samples never train, so any numbers will do
-        joined[HASHES] = torch.cat([data.hashes, torch.arange(int(is_validation.sum()))])
-    return dataclasses.replace(data, **joined, is_validation=is_validation, times=None)
+    return dataclasses.replace(data, **joined).with_validation_set(len(samples["y"]))
 
 
 def _floats(x: torch.Tensor) -> torch.Tensor:

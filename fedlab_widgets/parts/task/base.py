@@ -95,6 +95,11 @@ class Task(LegacyTask):
         """If samples are images: their "shape", the "bits" of 16-bit files or 0, and the "range" of black and white."""
         return None
 
+    @property
+    def _original_images(self) -> dict[str, Any] | None:
+        """The same, if a backbone with its own preprocessing reads images."""
+        return self.image_file_schema
+
     def backbone_inputs(self, data: Data) -> RawInputs | None:
         """The images or texts behind the inputs, for a pretrained backbone's own preprocessing."""
         from ...readers.features import raw_inputs

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
-from functools import reduce
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import cached_property, reduce
 from numbers import Integral
 from typing import Any
 
@@ -14,114 +14,32 @@ import torch
 from torch import Tensor
 
 from ...core import large_tensors
-from ...core.data.client_data import Unlabelled, held_out_together
+from ...core.data.client_data import Unlabelled
 from ...core.data.lazy_inputs import LazyInputs
-from ...core.data.stratify import stratified
 from ...core.data.targets import evaluation_batch
 from ...core.errors import BadInput
-from ...core.identifiers import alike, clean
-from ...core.random import seeds
+from ...core.identifiers import alike
 from ...core.random.rng import seeded
 from ...core.user_code.fingerprint import fingerprint
 from ...readers import splits
 from ...readers.client_names import names_for_spec
-from ...readers.held_out_clients import client_codes, named_sets
+from ...readers.held_out_clients import client_codes
 from ...readers.samples.leaks import has_windows, leak_note
+from ...readers.samples.own_hashes import row_hashes
 from ...readers.samples.sample_keys import with_keys
-from ...readers.samples.sample_table import SampleTable, declared_order
-from ...readers.samples.splitting import cut_within_classes
-from ...readers.torch_data.dataset_reader import Reader, is_dataset, is_hugging_face
+from ...readers.samples.sample_table import SampleTable, declared_order, gap_note, gaps_in
+from ...readers.torch_data.batch_format import CannotBeBatched
+from ...readers.torch_data.dataset_reader import Reader, is_hugging_face
 from ...readers.torch_data.dataset_source import DatasetSource
 from ...readers.torch_data.sample_origins import origins
 from ...readers.unlabelled import is_unlabelled, links, marker_notes
 from . import array_fields
+from .dataset_request import COLUMNS, Request
 from .dataset_scan import HELD_OUT, Scan, spot_check
-from .objective import Options
 
 MAX_COPY = 2**30   # bytes of a TensorDataset that are copied for the fast paths
 SMALL_SAMPLES, SMALL_BYTES = 10_000, 2**25   # data within both limits is read in full before each run
 MAX_INFERRED_CLASSES = 1000   # unless there are more samples than classes
-
-
-@dataclass(frozen=True)
-class Request:
-    """The arguments of `from_datasets` that determine the samples."""
-
-    data: Any
-    test: Any
-    options: Options
-    classes: Any
-    inputs: Any
-    target: Any
-    group: Any
-    test_group: Any
-    client: Any
-    collate: Callable | None
-    split_by_time: Any = None
-    split_by_id: Any = None
-    unlabelled: Any = None
-    validation: Any = None
-    validation_group: Any = None
-    draws_samples: bool = True   # whether a test or validation set is split off the training data
-    follows_blocks: bool = True   # as in `Splitting`
-    labelled: tuple[np.ndarray, ...] = ()   # for each of the `readers`, the mask of the samples that it keeps
-    as_earlier: Callable[[], Any] | None = None   # makes the task of versions that took splits for clients
-
-    def divided(self, found: splits.Division) -> Request:
-        """The request for a dict of datasets in which some keys name the test set."""
-        names = found.train if len(set(found.train.values())) == len(found.train) else {key: key for key in found.train}
-        train = {name: self.data[key] for key, name in names.items()}
-        request = replace(self, data=train if len(train) > 1 else train.popitem()[1],
-                          test={key: self.data[key] for key in found.test})
-        if isinstance(self.group, Mapping) and self.group.keys() == self.data.keys():
-            return replace(request, group=[self.group[key] for key in names],
-                           test_group=[self.group[key] for key in found.test])
-        return request
-
-    def held_out(self, argument: str, clients: tuple[str, ...] = ()) -> list[tuple[Any, Any]]:
-        """The datasets in "test" or "validation", as `named_sets` returns them."""
-        if (given := getattr(self, argument)) is None:
-            return []
-        return named_sets(given if _per_client(given) else [given], clients)
-
-    def readers(self) -> tuple[dict[str, Reader], list[Reader]]:
-        """The training data by client name ("" for a single dataset), and the test and then the validation data."""
-        clients = _per_client(self.data)
-        if clients and "train" in clients:
-            raise BadInput(f"data has the splits {list(clients)}, which are not clients. Pass data[\"train\"], and the "
-                           "test split as test=.")
-        if isinstance(self.data, list) and self.data and not self.options.kind and all(map(_is_batch, self.data)):
-            raise BadInput("data is a list of (X, y) pairs, which could be clients or sequences. For clients, wrap "
-                           "each in a TensorDataset; for sequences, set kind.")
-        train = {name: Reader(given, f"client {name!r}" if clients else "data", self.collate)
-                 for name, given in (clients or {"": self.data}).items()}
-        inherited = self.collate or next(iter(train.values())).collate
-        tested = [Reader(each, argument, self.collate if hasattr(each, "batch_sampler") else inherited)
-                  for argument in HELD_OUT for _, each in self.held_out(argument)]
-        for reader, kept in zip([*train.values(), *tested], self.labelled, strict=False):
-            if not kept.any():
-                raise BadInput(f"{reader.name} has only samples with the label unlabelled = {self.unlabelled!r}.")
-            reader.positions, reader.indices = reader.positions[kept], reader.indices[kept]
-        return train, tested
-
-
-def _is_batch(item: Any) -> bool:
-    return (isinstance(item, tuple) and len(item) == 2 and getattr(item[1], "ndim", 0) == 1
-            and getattr(item[0], "ndim", 0) in (2, 4) and len(item[0]) == len(item[1]) > 1)
-
-
-def _per_client(data: Any) -> dict[str, Any] | None:
-    if isinstance(data, Mapping):
-        named = {clean(str(name)): given for name, given in data.items()}
-        if len(named) < len(data):
-            names = Counter(clean(str(name)) for name in data)
-            same = [name for name in data if clean(str(name)) == max(names, key=names.__getitem__)]
-            raise BadInput(f"The datasets {same[0]!a} and {same[1]!a} have names that look identical. Rename one, or "
-                           "join them in a ConcatDataset.")
-        return named
-    if isinstance(data, (list, tuple)) and data and is_dataset(data[0]):
-        return {str(i): given for i, given in enumerate(data)}
-    return None
 
 
 def _identifiers(field: str, values: np.ndarray, samples: int, given: Any) -> tuple[np.ndarray, tuple[str, ...]]:
@@ -145,20 +63,31 @@ class Contents:
         self.validation_start = len(self.source) - sum(map(len, self.held_out["validation"]))
         self.notes = [note for reader in self.source.readers for note in reader.notes]
         self.origin = torch.from_numpy(origins((reader.stored, reader.indices) for reader in self.source.readers))
-        columns = {name: key for name in ("group", "client", "split_by_time", "split_by_id")
-                   if isinstance(key := getattr(request, name), (str, int)) and not isinstance(key, bool)}
-        self.scan = Scan(self.source, request.inputs, request.target, columns, request.options.ignore_index)
-        if request.unlabelled is not None and request.unlabelled is not False and not request.labelled:
+        try:
+            self.scan = self._scan()
+        except CannotBeBatched:
+            if (original := request.original_field(train[0])) is None:
+                raise
+            Contents.__init__(self, replace(request, original=original))
+            return
+        if (gaps := self._gaps(train)).any():
+            Contents.__init__(self, replace(request, complete=(*request.complete, ~gaps)))
+            return
+        if request.unlabelled is not None and request.unlabelled is not False and request.labelled is None:
             self._set_unlabelled_apart(train)
             return
         self.unlabelled: Unlabelled | None = None
-        self.keys = {name: torch.from_numpy(ranks) for name, ranks in self._split_keys(train).items()}
+        # As the fingerprints and splits of stored runs have them.
+        self.keys = {name: torch.from_numpy(ranks) for name, ranks in self._keyed(train, as_earlier=True).keys.items()}
         self.fields: dict[str, Any] = {"shape": (self.validation_start, *self.source.sample_shape),
                                        "validation_samples": len(self.source) - self.validation_start}
         self._find_targets()
         self._find_groups(train)
         self._find_clients(clients)
-        self.is_cut_within_classes = self._follow_blocks()
+        self.samples = self._table(train)
+        self.fields["originals"] = self._originals()
+        if (is_validation := self.samples.is_validation) is not None:
+            self.fields["validation_samples"] = int(is_validation.sum())
         for setting in ("batch_size", "drop_last"):
             values = Counter(getattr(reader, setting) for reader in train)
             self.fields[setting] = values.most_common(1)[0][0]
@@ -172,28 +101,58 @@ class Contents:
         if request.validation is not None:
             self.fields["sha256"] = fingerprint((
                 self.fields["sha256"], self.validation_start, self.held_out_clients.get("validation")))
+        if request.masks:
+            self.fields["sha256"] = fingerprint((self.fields["sha256"], self.samples.is_test, is_validation))
 
-    def _split_keys(self, train: list[Reader]) -> dict[str, np.ndarray]:
-        by = [given if given is None or isinstance(given, bool) else self._values(name, train) for name, given in (
-            ("split_by_time", self.request.split_by_time), ("split_by_id", self.request.split_by_id))]
-        samples = SampleTable(self.origin[:len(self.positions)].numpy())
-        samples = with_keys(samples, by[0], by[1], as_earlier=by[1] is True)   # as stored runs have numbered the copies
-        self.notes += samples.notes
-        return samples.keys
-
-    def _follow_blocks(self) -> bool:
-        """Let the times run within the classes, if these come in blocks. Returns whether they do."""
+    def _scan(self) -> Scan:
         request = self.request
-        if "times" not in self.keys or self.kind != "classification" or request.test is not None:
-            return False
-        samples = SampleTable(self.positions, self.y[:len(self.positions)].numpy(), time=self.keys["times"].numpy())
-        client = np.zeros(len(samples), int) if self.client is None else self.client.numpy()
-        is_test = self.test_mask(splits.TEST_SHARE).numpy()
-        if not request.follows_blocks or (recut := cut_within_classes(samples, client, is_test)) is None:
-            return False
-        self.keys["times"] = torch.from_numpy(recut.keys["times"])
-        self.notes += recut.notes
-        return True
+        return Scan(self.source, request.inputs, request.target, request.columns, request.options.ignore_index)
+
+    def _gaps(self, train: list[Reader]) -> np.ndarray:
+        """The mask of the source's samples that lack a target, or in the training data any other value."""
+        if self.scan.gaps.any():
+            return self.scan.gaps
+        own = len(self.positions)
+        named = [name for name in COLUMNS if not isinstance(getattr(self.request, name), bool | None)]
+        gaps = gaps_in([self._values(name, train)[:own] for name in named], own)
+        return np.pad(gaps, (0, len(self.source) - own))
+
+    def _keyed(self, train: list[Reader], as_earlier: bool = False) -> SampleTable:
+        """The training data with their times or IDs."""
+        own = len(self.positions)
+        by_time, by_id = (given if isinstance(given := getattr(self.request, name), bool | None)
+                          else self._values(name, train)[:own] for name in ("split_by_time", "split_by_id"))
+        return with_keys(SampleTable(self.origin[:own].numpy()), by_time, by_id, as_earlier)
+
+    def _table(self, train: list[Reader]) -> SampleTable:
+        """The table of the training data. Its inputs only mark equal samples, and its targets are any classes."""
+        masks: dict[str, Any] = {f"is_{name}": splits.mask_of(mask, self.size, "a Dataset, ", name)[self.positions]
+                                 for name, mask in self.request.masks.items()}
+        target = self.y[:len(self.positions)].numpy() if self.kind == "classification" else None
+        client = None if self.client is None else np.array(self.client_names)[self.client.numpy()]
+        return replace(self._keyed(train), target=target, client=client, **masks)
+
+    @cached_property
+    def hashes(self) -> np.ndarray:
+        """As `SampleTable.hash`. Without IDs it takes a pass over the training data."""
+        if self.samples.hash is not None and self.request.split_by_id is not True:
+            return self.samples.hash
+        rows = np.arange(len(self.positions))
+        with seeded(0):
+            batches = (self.source.read(rows[some]) for some in self.source.batches(rows))
+            found = np.concatenate([splits.sample_hashes(*map(array_fields.as_array, batch)) for batch in batches])
+        if self.request.split_by_id is True:
+            return found
+        contents = np.column_stack([found.view(np.int64), self.group[rows]])
+        return row_hashes(contents, owners=self.samples.client)
+
+    @property
+    def has_own_hashes(self) -> bool:
+        """Whether a hash can be had that no other sample changes, as padding and seeded augmentation would."""
+        if self.samples.id is not None and self.request.split_by_id is not True:
+            return True
+        is_plain = all(reader.collate is None for reader in self.source.readers) and bool(self.source.sample_shape)
+        return is_plain and self.scan.repeatable and not self.scan.random
 
     def _set_unlabelled_apart(self, train: list[Reader]) -> None:
         """Scan the labelled samples alone, and keep the first scan's source to read the others."""
@@ -205,10 +164,10 @@ class Contents:
                    if getattr(self.request, name) is not None}
         spare, notes = ~labelled[:count], []
         try:
-            values |= self._split_keys(train)
+            values |= self._keyed(train, as_earlier=True).keys
         except BadInput as error:   # the labelled samples may have all their times or IDs
             spare[:], notes = False, [f"No method can use the unlabelled samples: {error}."]
-        Contents.__init__(self, replace(self.request, labelled=tuple(np.split(labelled, source.starts[1:-1]))))
+        Contents.__init__(self, replace(self.request, labelled=labelled))
         self.notes += notes
         self.fields["unlabelled_sha256"] = ""
         if spare.any():
@@ -240,35 +199,6 @@ class Contents:
             targets.append(batch[1])
         return x[:len(rows)], torch.cat(targets)[:len(rows)].cpu()
 
-    def test_mask(self, share: float, by_class: bool = False) -> Tensor:
-        """The given test set, else a share of each client. It depends on sizes and classes, not on the inputs."""
-        n = self.validation_start
-        if self.request.test is not None:
-            return torch.arange(n) >= len(self.positions)
-        client = torch.zeros(n, dtype=torch.int64) if self.client is None else self.client
-        if self.keys:
-            return held_out_together(client, share, 0, **self.keys)
-        order = seeds.permutations(seeds.keys(0, "test rows", 0, 0), n)
-        order, counts = order[client[order].argsort(stable=True)], client.bincount()
-        taken = (counts.cumsum(0).double() * share).round().diff(prepend=torch.zeros(1)).minimum(counts - 1)
-        if by_class and self.kind == "classification":
-            chosen = stratified(client[order], self.y[order], taken.long(), seeds.keys(0, "test rows", 1, 0))
-            return torch.zeros(n, dtype=torch.bool).index_put_((order,), chosen)
-        limit = (counts.cumsum(0) - counts + taken)[client[order]]
-        return torch.zeros(n, dtype=torch.bool).index_put_((order,), torch.arange(n) < limit)
-
-    def split(self, share: float, disjoint: bool, by_class: bool = False) -> tuple[Tensor, Tensor]:
-        """Masks of the training and test samples. `disjoint`: no repetition of a drawn test sample is trained on."""
-        test = self.test_mask(share, by_class)
-        if not disjoint:
-            return ~test, test
-        origin = self.origin[:self.validation_start]
-        test &= origin == torch.arange(len(test))
-        if self.client is not None:   # every client keeps something to train on
-            emptied = ~torch.isin(self.client, self.client[~test[origin]])
-            test[origin[emptied]] = False
-        return ~test[origin], test
-
     def refreshed(self) -> Contents:
         """The contents as the datasets are now. Large ones are read again only if a spot check differs."""
         if len(self.source) > SMALL_SAMPLES or self.scan.bytes > SMALL_BYTES:
@@ -277,8 +207,15 @@ class Contents:
             source.use(self.source.format, self.scan.ignore_index)
             if spot_check(source, self.scan.repeatable) == self.scan.spot_check:
                 return self
-        fresh = Contents(replace(self.request, labelled=()))
+        fresh = Contents(replace(self.request, labelled=None, complete=()))
         return self if fresh.fields == self.fields and fresh.origin.equal(self.origin) else fresh
+
+    def _originals(self) -> str:
+        """As the task's field."""
+        if original := self.request.original:
+            return "resized images" if original.kind == "images" else "texts"
+        is_plain = len(self.source.format.inputs) == 1 and all(r.collate is None for r in self.source.readers)
+        return "images" if is_plain and self.scan.are_pixels else ""
 
     def _find_targets(self) -> None:
         scan, source, options = self.scan, self.source, self.request.options
@@ -346,8 +283,9 @@ class Contents:
         """One value per sample in use, from a field, a flat sequence, or one sequence per client."""
         given = getattr(self.request, argument)
         if argument in self.scan.collected:
-            values, names = np.concatenate(self.scan.collected.pop(argument)), self._value_names(given)
-            return values if names is None else np.array(names)[values]
+            values, names = np.concatenate(self.scan.collected[argument]), self._value_names(given)
+            are_codes = names is not None and not gaps_in([values], len(values)).any()
+            return np.array(names)[values] if are_codes else values
         owners = getattr(self.request, argument.removesuffix("_group") if argument.endswith("_group") else "data")
         if isinstance(given, Mapping) and isinstance(owners, Mapping) and given.keys() == owners.keys():
             given = [given[name] for name in owners]
@@ -407,7 +345,7 @@ class Contents:
         for argument, origin in zip(HELD_OUT, (tested, validated), strict=True):
             if both := int((origin < trained).sum()):
                 self.notes.append(splits.overlap_note(both, len(origin), argument))
-        self.fields["disjoint_test"] = not len(tested) and len(own.unique()) < trained
+        self.fields["disjoint_test"] = not self.request.has_test_set and len(own.unique()) < trained
         is_open = self.request.draws_samples and not self.keys and self.request.split_by_time is None
         if is_open and self.source.sample_shape:
             with seeded(0):
@@ -416,6 +354,8 @@ class Contents:
                 self.notes.append(leak_note("the samples are overlapping windows", "split_by_time"))
         named = {"target": self.fields["labels"], "group": self.fields["groups"], "client": self.client_names}
         self.notes += [note for field, names in named.items() for note in alike(field, names)]
+        if self.request.complete:
+            self.notes.append(gap_note(sum(int((~mask).sum()) for mask in self.request.complete)))
         if scan.unused:
             self.notes.append(f"Unused fields: {splits.some(scan.unused)}. inputs= chooses the model's inputs.")
         if not scan.repeatable:

@@ -24,6 +24,7 @@ from ...core.watched import watched
 from ...readers.torch_data.batch_format import BatchFormat, fields_of, key_in
 from ...readers.torch_data.dataset_reader import is_hugging_face
 from ...readers.torch_data.dataset_source import DatasetSource
+from ...readers.torch_data.originals import are_pixels
 from .array_fields import as_array
 
 MAX_TARGETS = 2**24   # values of vector targets that are kept
@@ -41,7 +42,8 @@ class Scan:
         self.held_out_clients: dict[str, list[Any]] = {name: [] for name in HELD_OUT}
         self.lowest, self.highest, self.binary, self.ignored = math.inf, -math.inf, True, False
         self.dtype: torch.dtype | None = None   # None for strings
-        self.bytes = 0
+        self.bytes, self.are_pixels = 0, True
+        self.gaps = np.zeros(len(source), dtype=bool)   # samples without a target. With any, the scan is incomplete
         self._input_shapes: set[tuple[int, ...]] = set()
         self._target_shapes: set[tuple[int, ...]] = set()
         self._feature_counts: dict[str, set[int]] = {}
@@ -55,12 +57,17 @@ class Scan:
         pending: deque[Future[bytes]] = deque()
         with seeded(0) as scope, torch.no_grad(), ThreadPoolExecutor(ahead or 1) as pool:
             for name, indices in watched(batches, "Reading samples", len(batches)):
-                pending.append(pool.submit(self._identity, *self._add(name, source.batch(indices), len(indices))))
+                batch = source.batch(indices)
+                self.gaps[indices] = _lack_target(source.format, batch)
+                if not self.gaps[indices].any():
+                    pending.append(pool.submit(self._identity, *self._add(name, batch, len(indices))))
                 if len(pending) > ahead:
                     digest.update(pending.popleft().result())
             digest.update(b"".join(future.result() for future in pending))
             source.shared_random = scope.used_shared()
             self.random = source.shared_random or scope.used_torch()
+        if self.gaps.any():
+            return
         self._check_features()
         fixed = len(self._input_shapes) == 1 and not source.default_collate.padded
         source.sample_shape = next(iter(self._input_shapes)) if fixed else ()
@@ -111,6 +118,7 @@ class Scan:
             raise BadInput(f"{name} has targets of {found} for {count} samples. Each sample needs one number, class "
                            "name or tensor, batched along the first axis; target= chooses the field.")
         self._input_shapes.add(tuple(x.shape[1:]) if isinstance(x, Tensor) and len(x) == count else ())
+        self.are_pixels = self.are_pixels and are_pixels(x)
         if isinstance(x, Tensor) and x.dim() == 2 and x.is_floating_point():
             self._feature_counts.setdefault(name, set()).add(x.shape[1])
         for tensor in tensors_in(x):
@@ -149,6 +157,14 @@ class Scan:
         if counted.size:
             self.lowest, self.highest = min(self.lowest, float(counted.min())), max(self.highest, float(counted.max()))
             self.binary = self.binary and bool(((counted == 0) | (counted == 1)).all())
+
+
+def _lack_target(format: BatchFormat, batch: Any) -> Any:
+    """The mask of a batch's samples whose one number or class is missing; False for other targets."""
+    y = fields_of(batch).get(format.target)
+    if isinstance(y, Tensor):
+        return y.isnan().reshape(-1).cpu().numpy() if y.dim() and y.numel() == len(y) else False
+    return [label is None for label in y] if isinstance(y, list) and any(label is None for label in y) else False
 
 
 def spot_check(source: DatasetSource, read: bool = True) -> str:

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import Any, Self
+from typing import Any, Literal, Self
 
 import torch
 from pydantic import Field
+from torch import Tensor
 
 from ...core.data.client_data import Data
 from ...core.data.lazy_inputs import LazyInputs
@@ -18,13 +19,19 @@ from ...core.data.public_sizes import Sizes, training_size
 from ...core.errors import BadInput
 from ...core.spec.keywords import keyword_hints
 from ...core.spec.part import OMIT_DEFAULT, part
+from ...core.spec.problem import Problem
 from ...core.spec.spec_text import Call
 from ...core.user_code.user_objects import UserObject
 from ...readers import splits
 from ...readers.client_names import meaningful_names
+from ...readers.features import raw_inputs
+from ...readers.features.raw_inputs import RawInputs
+from ...readers.torch_data.originals import image_format
 from .array_fields import LARGE_TARGET, named_classes, scaling
 from .base import Batching
-from .dataset_contents import Contents, Request
+from .dataset_contents import Contents
+from .dataset_request import Request
+from .dataset_split import sets_of
 from .objective import Options
 from .supervised import NO_TARGETS, Supervised
 
@@ -48,6 +55,10 @@ class Datasets(UserObject, Supervised):
     disjoint_test: bool = Field(False, description="whether repetitions of a test sample are removed from training")
     unlabelled_sha256: str = Field("", json_schema_extra=OMIT_DEFAULT,
                                    description="fingerprint of the unlabelled samples, if any are used")
+    shared_split: bool = Field(False, title="shared split", json_schema_extra=OMIT_DEFAULT,
+                               description="whether it is split as all readers' samples are; not in earlier versions")
+    originals: Literal["", "images", "resized images", "texts"] = Field(
+        "", title="originals", json_schema_extra=OMIT_DEFAULT, description="what a named backbone reads of a sample")
 
     def _as_call(self) -> Call:
         return self._reader_call("from_datasets", self.title)
@@ -81,27 +92,41 @@ class Datasets(UserObject, Supervised):
     def has_ids_of_copies(self) -> bool:
         return self.available and self.value.request.split_by_id is True
 
-    def _jointly_drawn_sets(self, validation: float | None) -> list[str]:
-        has_own_test_set = self.available and self.value.request.test is not None
-        return [name for name in super()._jointly_drawn_sets(validation) if not (name == "test" and has_own_test_set)]
+    @property
+    def has_byte_texts(self) -> bool:
+        return self.originals == "texts"
+
+    @property
+    def image_file_schema(self) -> dict[str, Any] | None:
+        """Only if the reader has resized them: the Dataset's own transform is unknown."""
+        return image_format(self.shape[1:]) if self.originals == "resized images" else None
+
+    @property
+    def _original_images(self) -> dict[str, Any] | None:
+        return image_format(self.shape[1:]) if self.originals.endswith("images") else None
+
+    def backbone_inputs(self, data: Data) -> RawInputs | None:
+        if self.originals and (self.value.scan.random or not self.value.scan.repeatable):
+            raise BadInput(raw_inputs.AUGMENTED)
+        return raw_inputs.of_originals(data) if self.originals else None
+
+    def misfits(self, e: Any) -> Iterable[str]:
+        yield from super().misfits(e)
+        if self.originals == "texts" and not (e.net.cached_backbone and e.net.cached_backbone.path):
+            yield Problem(f"net = {e.net.name} cannot read the raw texts of task = {self.title!r}",
+                          "choose net=fl.Pretrained(name), or tokenise them in the Dataset or with fl.from_texts",
+                          "net")
 
     def load(self) -> Data:
         contents: Contents = self.value
-        masks = contents.split(self.test_share, self.disjoint_test, self.stratified)
-        train, test = (mask.nonzero()[:, 0] for mask in masks)
-        validation = torch.arange(contents.validation_start, len(contents.source))
-        held = torch.cat([train, validation])
+        train, validation, test, keys, _ = sets_of(contents, self)
+        held, own = torch.cat([train, validation]), len(contents.positions)
         origin = torch.cat([contents.origin[train], validation])
-        positions = torch.from_numpy(contents.positions)
-        fields: dict[str, Any] = self.data_fields()
-        if len(validation):
-            fields["is_validation"] = held >= contents.validation_start
-        else:
-            fields |= {name: ranks[train] for name, ranks in contents.keys.items()}
+        index = torch.nn.functional.pad(torch.from_numpy(contents.positions), (0, len(contents.source) - own), value=-1)
+        fields: dict[str, Any] = self.data_fields() | keys
         if contents.client is not None:
-            given = contents.held_out_clients
-            fields["client"] = torch.cat([contents.client[train], given.get("validation", train[:0])])
-            fields["test_client"] = given["test"] if "test" in given else contents.client[test]
+            client = torch.cat([contents.client, *contents.held_out_clients.values()])
+            fields |= {"client": client[held], "test_client": client[test]}
         for prefix, rows in (("", held), ("test_", test)):
             x: Any = LazyInputs(contents.source, rows.numpy())
             if self.target_std:
@@ -109,10 +134,11 @@ class Datasets(UserObject, Supervised):
             x, y = contents.tensors(rows) if contents.in_memory else (x, contents.y[rows])
             fields |= {f"{prefix}x": x, f"{prefix}y": self.scaled(y), f"{prefix}group": contents.group[rows]}
         if contents.unlabelled and self.unlabelled_sha256:
-            fields["unlabelled"] = contents.unlabelled.beside(masks[0])
-        return Data(origin=origin if len(origin.unique()) < len(origin) else None,
-                    index=torch.cat([positions[train], torch.full_like(validation, -1)]), source_size=contents.size,
-                    test_index=positions[test] if contents.request.test is None else None, **fields)
+            fields["unlabelled"] = contents.unlabelled.beside(torch.isin(torch.arange(own), train))
+        data = Data(origin=origin if len(origin.unique()) < len(origin) else None, index=index[held],
+                    source_size=contents.size, test_index=index[test] if contents.request.test is None else None,
+                    **fields)
+        return data.with_validation_set(len(validation)) if len(validation) else data
 
     def refreshed(self) -> Self:
         contents, task = self.value.refreshed(), self
@@ -135,6 +161,9 @@ class Datasets(UserObject, Supervised):
         given = given._as_read_for(self.sha256)
         # A run keeps the rules that it began with.
         kept = ["disjoint_test", "stratified", "scaling_follows_model", "whole_persons"]
+        if not self.shared_split:
+            kept += ["shared_split", "own_test_set", "own_hashes", "originals"]
+            kept += ["target_mean", "target_std"] if self.target_std and given.target_std else []
         if not self.stratified:
             kept += ["positive", "unlabelled_sha256"]
         given = given.model_copy(update={name: getattr(self, name) for name in kept})
@@ -165,8 +194,11 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
     """Create a task from one Dataset, or from one Dataset or DataLoader per client.
 
     Samples are `x`, `(x, y)`, `(x1, x2, y)` or dicts. They are read once now, for labels and a fingerprint, and then
-    in batches, so augmentation is redrawn each epoch and the data need not fit in memory. Hugging Face images are
-    scaled to [0, 1]. A sample that several Datasets hold is never both trained on and drawn into the test set.
+    in batches, so augmentation is redrawn each epoch and the data need not fit in memory. A sample that several
+    Datasets hold is never both trained on and drawn into the test set.
+
+    PIL and Hugging Face images are scaled to [0, 1], and resized as in `from_folder` unless they can be batched. A
+    named `fl.Pretrained` reads their originals, images in [0, 1] as `ToTensor` gives them, or a field of raw texts.
 
     On a GPU, `num_workers` processes (at most one per core) read ahead without affecting results. Each copies the
     Dataset when the run starts, and `worker_init_fn` is not called. Evaluation there takes up to 8,192 samples at once,
@@ -178,7 +210,8 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
             dict of them, one per client. Keys such as "train" and "test" are splits. A DataLoader's collate_fn,
             batch_size, drop_last, subset of samples and, on a GPU, num_workers are kept; its order and sampling
             weights are not.
-        test: A Dataset or DataLoader, a list or dict of them by client, or the fraction to split off (default 0.2).
+        test: A Dataset or DataLoader, a list or dict of them by client, a boolean mask, or the fraction to split off
+            (default 0.2).
         validation: The fraction of each client's samples that is held out (may be 0), or data as for `test`, which
             keep their own transforms.
         kind: "classification", "regression", "multilabel", "segmentation" (per pixel or token) or "other". By default
@@ -205,7 +238,7 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
             units. By default only if no loss is given and targets exceed 10 in magnitude.
         name: Display name of the dataset. It affects no result.
         unlabelled: The label of samples that have none, such as -1, as in `from_arrays`.
-        split_by_time: As in `from_arrays`, or a field. The test set is each client's latest samples.
+        split_by_time: As in `from_arrays`, or a field.
         split_by_id: As in `from_arrays`, or a field.
         positive: The class that precision, recall and F1 score. Of two classes, by default `favourable`.
 
@@ -223,16 +256,21 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
         ('classification', ('north', 'south'), (40, 3))
     """
     options = Options(kind, loss, metrics, higher_is_better, output, probabilities, class_axis, positive)
+    masks = {name: given for name, given in {"test": test, "validation": validation}.items() if splits.is_mask(given)}
     validation_set = None
-    if not splits.is_share(validation):
+    if "validation" in masks:
+        validation = 0
+    elif not splits.is_share(validation):
         validation_set, validation = validation, 0
         if isinstance(data, Mapping) and len(kept := splits.without_validation(data, validation_set)) < len(data):
             data = kept if len(kept) > 1 else kept.popitem()[1]
     # These are checked before the slow pass over the samples.
-    settings = Datasets(title=name, validation=validation, test_share=splits.share_of(test), stratified=True)
-    request = Request(data, None if splits.is_share(test) else test, options, classes, inputs, target, group,
-                      test_group, client, collate_fn, split_by_time, split_by_id, unlabelled, validation_set,
-                      validation_group, draws_samples=bool(validation or splits.is_share(test) and settings.test_share))
+    settings = Datasets(title=name, validation=validation, test_share=splits.share_of(test), stratified=True,
+                        shared_split=True)
+    test_set = None if splits.is_share(test) or "test" in masks else test
+    request = Request(data, test_set, options, classes, inputs, target, group, test_group, client, collate_fn,
+                      split_by_time, split_by_id, unlabelled, validation_set, validation_group, masks=masks,
+                      draws_samples=bool(validation or splits.is_share(test) and settings.test_share))
     notes: list[str] = []
     if isinstance(data, Mapping) and test is None and (found := splits.divide({key: str(key) for key in data})).test:
         earlier = partial(_task, request, settings, splits.TEST_SHARE, favourable, scale_targets)
@@ -243,9 +281,6 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
 def _task(request: Request, settings: Datasets, test: Any, favourable: Any, scale_targets: bool | None,
           notes: Sequence[str] = ()) -> Datasets:
     contents, options = Contents(request), request.options
-    if contents.is_cut_within_classes and request.as_earlier is None:
-        earlier = partial(_task, replace(request, follows_blocks=False), settings, test, favourable, scale_targets)
-        contents.request = replace(contents.request, as_earlier=earlier)
     marks, doubts = splits.marked(contents.client_names, test if request.test is None else request.test)
     if marks:
         raise BadInput(f"client has the value {marks[0]!r}, which names a split. Pass these samples as test=, or set "
@@ -255,15 +290,19 @@ def _task(request: Request, settings: Datasets, test: Any, favourable: Any, scal
     labels = fields["labels"] or tuple(map(str, range(fields["width"])))
     fields |= named_classes(favourable, options.positive, labels if contents.kind == "classification" else ())
     fields["whole_persons"] = "ids" in contents.keys and request.split_by_id is not True
+    fields["own_test_set"] = request.has_test_set
+    is_cut_by_time = contents.samples.time is not None and request.draws_samples
+    fields["own_hashes"] = "if secret" if contents.has_own_hashes and not is_cut_by_time else "never"
+    sets = sets_of(contents, Datasets(**fields))
     if contents.kind == "regression":
-        fields |= _scaling(contents, settings.test_share, scale_targets)
+        fields |= _scaling(contents, sets.train, scale_targets)
         fields["scaling_follows_model"] = scale_targets is None and bool(fields["target_std"])
-    for note in dict.fromkeys([*(notes or doubts), *contents.notes]):
+    for note in dict.fromkeys([*(notes or doubts), *contents.notes, *sets.notes]):
         warnings.warn(f"{settings.title}: {note}", stacklevel=4)
     return Datasets.holding(contents, **fields)
 
 
-def _scaling(contents: Contents, test_share: float, wanted: bool | None) -> dict[str, Any]:
+def _scaling(contents: Contents, train: Tensor, wanted: bool | None) -> dict[str, Any]:
     """The fields that standardise regression targets, if that is wanted or needed."""
     largest, kept = max(-contents.scan.lowest, contents.scan.highest), contents.y.is_floating_point()
     if wanted is None and largest > LARGE_TARGET and kept:
@@ -274,4 +313,4 @@ def _scaling(contents: Contents, test_share: float, wanted: bool | None) -> dict
     if wanted and not kept:
         raise BadInput("scale_targets = True needs one number or a short vector per sample. Scale larger targets in "
                        "the Dataset.")
-    return scaling(contents.y[:contents.validation_start][~contents.test_mask(test_share)].numpy()) if wanted else {}
+    return scaling(contents.y[train].numpy()) if wanted else {}

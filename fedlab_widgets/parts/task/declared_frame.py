@@ -70,14 +70,9 @@ def declared_task(load: Callable[[], Table], choices: Mapping[str, Any], name: s
 
     test, validation = held_out("test", table.tests or schema.test), held_out("validation", schema.validation)
     splitting = Splitting(test, validation, *keys.values(), unlabelled=False, by_own_hash=True)
-    task, split, _, notes = table_task(
-        samples, Arguments(name, keep_rows, splitting, options, schema.favourable, False)
-    )
+    task, _, _, notes = table_task(samples, Arguments(name, keep_rows, splitting, options, schema.favourable, False))
 
-    trained_or_tested = used.copy()
-    trained_or_tested[used] = split.used
     fields = schema.scale_fields() | {"undeclared_scales": tuple(schema.unscaled)}
-    fields["used"] = "" if trained_or_tested.all() else splits.packed(trained_or_tested)
     if not schema.labels:
         fields["labels"] = (schema.outcome,)
     task = task.model_copy(update=fields)
@@ -156,6 +151,7 @@ def _samples(rows: _Rows, schema: Schema, scales: tuple[Scale, ...]) -> SampleTa
         target=np.array(schema.labels)[target.astype(int)] if schema.labels else target,
         group=np.array(schema.groups)[columns.group[used].astype(int)] if schema.sensitive else None,
         index=used.nonzero()[0],
+        source_size=len(used),
         classes=schema.labels,
         groups=schema.groups if schema.sensitive else (),
     )

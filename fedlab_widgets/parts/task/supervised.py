@@ -75,6 +75,11 @@ class Supervised(Classification):
         "whether simulated partitions give all samples of an ID to one client; not in earlier versions"))
     scaling_follows_model: bool = Field(False, json_schema_extra=OMIT_DEFAULT, description=(
         "whether a model that cannot predict standardised targets gets them uncentred"))
+    own_test_set: bool = Field(False, title="own test set", json_schema_extra=OMIT_DEFAULT,
+                               description="whether the test set was given, and not drawn")
+    own_hashes: Literal["never", "if secret", "always"] = Field(
+        "never", title="own hashes", json_schema_extra=OMIT_DEFAULT,
+        description="when a sample's or ID's own hash decides its set and its client: always, or under secret noise")
 
     def _reader_call(self, reader: str, title: str, *settings: str) -> Call:
         """The call of a function such as `from_frame`, with a shape for the data and the fields that describe them."""
@@ -142,6 +147,14 @@ class Supervised(Classification):
     @property
     def _holds_user_data(self) -> bool:
         return True
+
+    def _for_secret_noise(self) -> Supervised:
+        return self.model_copy(update={"own_hashes": "always"}) if self.own_hashes == "if secret" else self
+
+    def _jointly_drawn_sets(self, validation: float | None) -> list[str]:
+        if self.own_hashes == "always":
+            return []
+        return [name for name in super()._jointly_drawn_sets(validation) if name != "test" or not self.own_test_set]
 
     @property
     def lacks_targets(self) -> bool:

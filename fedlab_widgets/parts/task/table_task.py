@@ -96,14 +96,16 @@ def _task(table: SampleTable, arguments: Arguments) -> TableTask:
     encoded = encode(parts, splitting, arguments.options, arguments.favourable)
     if arguments.as_stored:
         encoded = arguments.as_stored(encoded)
-    used = "" if parts.used.all() else splits.packed(parts.used)
+    positions = table.columns["index"] if table.source_size else np.arange(len(table))
+    in_source = np.isin(np.arange(table.source_size or len(table)), positions[parts.used])
+    used = "" if in_source.all() else splits.packed(in_source)
     appended = len(parts.samples) - count
     task = task_of(encoded.rows, encoded.names, name, keep_rows, appended=appended, used=used, **encoded.fields)
     if untidy := encoded.untidy:
         earlier_read_as(task, lambda: array_store.kept(*untidy, name))
     if parts.spare.any():
         linked = links(parts.used, parts.spare, table.columns | table.keys, encoded.rows)
-        task = with_unlabelled(task, table.input[parts.spare], linked)
+        task = with_unlabelled(task, table.input[parts.spare], linked | {"index": positions[parts.spare]})
     notes = encoded.notes
     if parts.validation is not None:
         task, more = _with_validation(task, parts.validation, encoded)

@@ -11,12 +11,11 @@ import numpy as np
 
 from ...core.errors import BadInput
 from ...core.identifiers import alike, clean, in_order
-from ...readers import splits
 from ...readers.held_out_clients import TEST_CLIENT, named_sets
 from ...readers.samples.own_hashes import HASHES
 from ...readers.samples.sample_keys import is_given, with_keys
 from ...readers.samples.sample_table import SampleTable
-from ...readers.samples.splitting import Split, Splitting, split
+from ...readers.samples.splitting import Split, Splitting, drawn_test_set, split
 from ...readers.text.text_corpus import Corpus
 from ...readers.text.text_report import TextReport
 from ...readers.text.text_samples import TokenSamples
@@ -61,9 +60,9 @@ def tokenised(
     rows, names, notes = _in_order_of_samples(parts, encoded, corpus, tokens.origin)
     if parts.samples.is_test is None:
         classes = rows["labels"][parts.used] if stratified and names.get("labels") else None
-        rows["test"][parts.used] = splits.random_mask(0, len(parts.samples), splitting.test_share, classes).numpy()
+        client = rows["client"][parts.used] if "client" in rows else None
+        rows["test"][parts.used] = drawn_test_set(len(parts.samples), splitting.test_share, classes, client)
         if "client" in rows:
-            _keep_small_clients(rows, parts.used)
             rows[TEST_CLIENT] = rows["client"][rows["test"]]
     notes = [*corpus.notes, *encoded.notes, *notes]
     notes += (note for role, found in names.items() for note in alike(role, found))
@@ -178,10 +177,3 @@ def _in_order_of_samples(
         rows["client"][rows["test"]] = [codes.get(clean(name or ""), -1) for name in own]
         rows[TEST_CLIENT] = encoded.rows[TEST_CLIENT]
     return rows, names, notes
-
-
-def _keep_small_clients(rows: dict[str, np.ndarray], used: np.ndarray) -> None:
-    """A client whose samples were all drawn into the test set trains on its last."""
-    training = set(rows["client"][used & ~rows["test"]].tolist())
-    last = {client: i for i in np.flatnonzero(rows["test"]) if (client := int(rows["client"][i])) not in training}
-    rows["test"][[*last.values()]] = False

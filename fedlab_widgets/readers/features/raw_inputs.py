@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
@@ -21,6 +21,10 @@ from ..text.token_source import by_length, token_source
 from .saved_backbone import BATCH
 
 Kind = Literal["images", "texts", "tokens", "tensors"]
+AUGMENTED = (
+    "the task's samples differ from one reading to the next, so their features cannot be computed once; remove the "
+    "random augmentation, or pass the whole model as net"
+)
 TOKENS = 512  # of a batch of texts, with padding
 
 
@@ -74,6 +78,22 @@ def of_pixels(data: Data, black: float, white: float) -> RawInputs:
     return RawInputs("images", [_digest(sample, f"{black} {white}") for sample in samples], read)
 
 
+def of_originals(data: Data) -> RawInputs:
+    """The images or texts in a user's Datasets."""
+    if isinstance(data.x, Tensor):
+        return of_pixels(data, 0, 1)
+    samples = [(x.source, index) for x in input_sets(data) for index in x.indices]
+
+    def read(positions: Iterable[int]) -> Iterator[Any]:
+        return (source.original(index) for source, index in map(samples.__getitem__, positions))
+
+    every = range(len(samples))
+    if isinstance(next(read(every)), str):
+        return of_texts([*read(every)])
+    digests = [hashlib.sha256(repr(image.size).encode() + image.tobytes()).digest() for image in read(every)]
+    return RawInputs("images", digests, read)
+
+
 def of_model_inputs(data: Data) -> RawInputs:
     """The inputs that any other model of the task gets."""
     sets = input_sets(data)
@@ -99,10 +119,7 @@ def _of_dataset(samples: Sequence[LazyInputs]) -> RawInputs:
     def read(positions: np.ndarray) -> Any:
         batches = [load(int(i), 1) for i in positions]
         if [*map(_digest, batches)] != [digests[i] for i in positions]:
-            raise BadInput(
-                "the task's samples differ from one reading to the next, so their features cannot be computed once; "
-                "remove the random augmentation, or pass the whole model as net"
-            )
+            raise BadInput(AUGMENTED)
         return torch.cat(batches) if len(batches) > 1 else batches[0]
 
     digests = [_digest(load(i, 0)) for i in range(len(samples))]

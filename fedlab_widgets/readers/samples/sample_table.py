@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -27,6 +27,7 @@ class SampleTable:
         is_validation: Likewise the validation set.
         has_separate_test_set: Whether the test samples were given apart, so that their clients may be misspelt.
         index: Each sample's position in the user's training data, if it is part of them and not at its own.
+        source_size: The length of those data, if the table has left some out and `index` says which.
         order: For "target", "client" and "group", the order of their names, if the data declare one.
         classes: All classes of a published dataset or a schema. They keep their numbers even if some have no samples.
         groups: Likewise all groups.
@@ -44,6 +45,7 @@ class SampleTable:
     is_validation: np.ndarray | None = None
     has_separate_test_set: bool = False
     index: np.ndarray | None = None
+    source_size: int | None = None
     order: Mapping[str, Sequence[Any]] = field(default_factory=dict)
     classes: tuple[str, ...] = ()
     groups: tuple[str, ...] = ()
@@ -90,6 +92,20 @@ class SampleTable:
 
     def noting(self, *notes: str) -> SampleTable:
         return replace(self, notes=(*self.notes, *notes))
+
+
+def gaps_in(columns: Iterable[Any], samples: int) -> np.ndarray:
+    """The mask of the samples that lack a value in any of these columns."""
+    import pandas as pd
+
+    gaps = np.zeros(samples, dtype=bool)
+    for values in columns:
+        gaps |= pd.isna(np.asarray(values)).reshape(samples, -1).any(axis=1)
+    return gaps
+
+
+def gap_note(count: int) -> str:
+    return f"{count:,} {'sample is' if count == 1 else 'samples are'} left out: no target, group, client, time or ID"
 
 
 def declared_order(**columns: Any) -> dict[str, Sequence[Any]]:

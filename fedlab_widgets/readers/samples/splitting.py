@@ -13,7 +13,7 @@ from ...core.errors import BadInput
 from .. import splits
 from ..unlabelled import is_unlabelled
 from . import own_hashes
-from .sample_table import SampleTable
+from .sample_table import SampleTable, gap_note, gaps_in
 
 SHORTEST_BLOCK = 10  # consecutive samples of a class, on average, from which the classes come in blocks
 WITHIN_CLASSES = (
@@ -74,6 +74,27 @@ class Split(NamedTuple):
     has_own_test_set: bool = False
 
 
+def without_gaps(table: SampleTable, splitting: Splitting) -> tuple[SampleTable, Splitting]:
+    """Leave out the samples that lack a target, group, client, time or ID, also from the arguments."""
+    import pandas as pd
+
+    keys = {"by_time": splitting.by_time, "by_id": splitting.by_id}
+    keys = {name: values for name, values in keys.items() if np.shape(values)[:1] == (len(table),)}
+    columns = {name: values for name, values in table.columns.items() if name in ("target", "group", "client")}
+    columns |= {f"split_{name}": values for name, values in keys.items()}
+    gaps = gaps_in(columns.values(), len(table))
+    if not gaps.any():
+        return table, splitting
+    if gaps.all():
+        lacking = [name for name, values in columns.items() if gaps_in([values], len(table)).any()]
+        raise BadInput(f"every sample lacks a value for {' or '.join(lacking)}; fill them in")
+    table = replace(_with_masks(table, splitting), index=np.arange(len(table)), source_size=len(table))
+    changes: dict[str, Any] = {name: pd.DataFrame(values)[~gaps] for name, values in keys.items()}
+    masks = {"test": table.is_test, "validation": table.is_validation}
+    changes |= {name: mask[~gaps] for name, mask in masks.items() if mask is not None}
+    return table.only(~gaps).noting(gap_note(int(gaps.sum()))), replace(splitting, **changes)
+
+
 def split(table: SampleTable, splitting: Splitting) -> Split:
     """Apply the arguments to a table. Raises BadInput for an invalid mask, and if no test sample is left."""
     table = _with_masks(table, splitting)
@@ -100,6 +121,15 @@ def split(table: SampleTable, splitting: Splitting) -> Split:
     return Split(samples, validation, used, spare, has_named_test_set, is_cut_within_classes, has_own_test_set)
 
 
+def drawn_test_set(count: int, share: float, classes: np.ndarray | None, client: np.ndarray | None) -> np.ndarray:
+    """The mask of a random test set. A client whose samples were all drawn trains on its last."""
+    is_test = splits.random_mask(0, count, share, classes).numpy()
+    if client is not None:
+        emptied = np.flatnonzero(~np.isin(client, client[~is_test]))[::-1]
+        is_test[emptied[np.unique(client[emptied], return_index=True)[1]]] = False
+    return is_test
+
+
 def with_test_set_by_keys(samples: SampleTable, splitting: Splitting) -> tuple[SampleTable, bool]:
     """Draw a test set of whole IDs, or of the latest times. Also returns whether that was done within each class."""
     import pandas as pd
@@ -107,7 +137,7 @@ def with_test_set_by_keys(samples: SampleTable, splitting: Splitting) -> tuple[S
     share = splitting.test_share
     client, names = pd.factorize(np.zeros(len(samples), int) if samples.client is None else samples.client, sort=True)
     is_test = _drawn_together(samples, client * (splitting.by_time is True), share)
-    recut = cut_within_classes(samples, client, is_test) if splitting.follows_blocks else None
+    recut = _cut_within_classes(samples, client, is_test) if splitting.follows_blocks else None
     if recut is not None:
         samples, is_test = recut, _drawn_together(recut, client, share)
     if share and not is_test.any():
@@ -118,7 +148,7 @@ def with_test_set_by_keys(samples: SampleTable, splitting: Splitting) -> tuple[S
     return replace(samples, is_test=is_test), recut is not None
 
 
-def cut_within_classes(samples: SampleTable, client: np.ndarray, is_test: np.ndarray) -> SampleTable | None:
+def _cut_within_classes(samples: SampleTable, client: np.ndarray, is_test: np.ndarray) -> SampleTable | None:
     """The samples with times that run within each client's classes, if the cut `is_test` by plain times needs that."""
     if not (is_test.any() and _needs_cut_by_class(samples, client, is_test)):
         return None

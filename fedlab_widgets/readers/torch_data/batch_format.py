@@ -18,6 +18,10 @@ TARGET_KEYS = ("labels", "label", "targets", "target", "y", "mask")
 ID_KEYS = ("id", "idx", "index")
 
 
+class CannotBeBatched(BadInput):
+    """The samples have no tensors, or tensors of different shapes."""
+
+
 def fields_of(item: Any) -> dict[Any, Any]:
     """The fields of a sample or batch, by key or position."""
     if not isinstance(item, (Mapping, tuple, list)):
@@ -70,8 +74,8 @@ class Collate:
         except RuntimeError:
             if len({value.shape[1:] for value in values}) > 1:
                 shapes = " and ".join(map(str, sorted({tuple(value.shape) for value in values})[:2]))
-                raise BadInput(f"data has samples of shapes {shapes}, which cannot be batched. Resize them in the "
-                               "Dataset, or pass collate_fn=.") from None
+                raise CannotBeBatched(f"data has samples of shapes {shapes}, which cannot be batched. Resize them in "
+                                      "the Dataset, or pass collate_fn=.") from None
         self.padded = True
         dtype = max(values, key=len).dtype   # an empty list has no type
         dtype = torch.int64 if fill and not dtype.is_floating_point else dtype
@@ -119,8 +123,8 @@ class BatchFormat:
         keys = tuple(key_in(fields, "inputs", key) for key in ([inputs] if isinstance(inputs, (str, int)) else inputs))
         values = [fields[key] for key in keys]
         if next(tensors_in(values), None) is None:
-            raise BadInput(f"data has no numeric inputs in its fields {list(fields)}. Convert images to tensors "
-                           "(transform=ToTensor()) and tokenise text, in the Dataset or in collate_fn=.")
+            raise CannotBeBatched(f"data has no numeric inputs in its fields {list(fields)}. Convert them to tensors, "
+                                  "in the Dataset or in collate_fn=.")
         tabular = table and all(isinstance(v, Tensor) and v.dim() == 1 for v in values) and any(
             v.is_floating_point() for v in values)
         named = hasattr(batch, "_make") and len({*keys, target} - {None}) == len(fields)

@@ -14,6 +14,7 @@ from torch.utils import data as torch_data
 
 from ...core.errors import BadInput
 from ...core.random.rng import seeded
+from .originals import OriginalField, as_original, sample_fields
 
 
 def is_hugging_face(value: Any) -> bool:
@@ -46,7 +47,8 @@ class Reader:
     are the same in `dataset`, which is that dataset without any Subset around it. `notes` say what is not kept.
     """
 
-    def __init__(self, given: Any, name: str, collate: Callable | None):
+    def __init__(self, given: Any, name: str, collate: Callable | None, original: OriginalField | None = None):
+        self.converts = original
         self.name, self.collate, self.drop_last, self.workers = name, collate, False, 0
         self.batch_size: int | None = None
         self.notes: list[str] = []
@@ -69,7 +71,7 @@ class Reader:
             dataset = dataset.dataset
         self.stored = dataset   # before any change of format, which makes a new object
         self.images: list[str] = []
-        if is_hugging_face(dataset) and self.collate is None and dataset.format["type"] in (None, "torch"):
+        if is_hugging_face(dataset) and not (self.collate or original) and dataset.format["type"] in (None, "torch"):
             columns = dataset.format["columns"]
             self.images = [key for key in columns if type(dataset.features[key]).__name__ == "Image"]
             if self.images and dataset.format["type"] is None:
@@ -93,7 +95,11 @@ class Reader:
         for key in self.images:
             for sample in samples:
                 sample[key] = sample[key] / 255 if sample[key].dtype == torch.uint8 else sample[key]
-        return samples
+        return [*map(self.converts.converted, samples)] if self.converts else samples
+
+    def original(self, row: int, key: Any) -> Any:
+        """The PIL image or the text in a sample's field."""
+        return as_original(sample_fields(self.stored[int(self.indices[row])])[key])
 
     def _checked(self, indices: np.ndarray, dataset: Any) -> np.ndarray:
         if len(wrong := indices[(indices >= len(dataset)) | (indices < -len(dataset))]):

@@ -61,6 +61,12 @@ class DatasetSource:
             batch = (reader.collate or self.default_collate)(samples)
         return [batch] if isinstance(batch, Tensor) else batch
 
+    def original(self, index: int) -> Any:
+        """The PIL image or the text that a sample's inputs stand for."""
+        ((reader, rows),) = self._runs(np.array([index]))
+        with _READING:
+            return reader.original(rows[0], self.format.inputs[0])
+
     def as_batch(self, x: Any, y: Tensor) -> Any:
         return self.format.join(x, y)
 

@@ -16,6 +16,7 @@ from ...parts.task.language import is_tokenised
 from ...readers.features import backbone_files, saved_backbone
 from ...readers.features.saved_backbone import MOST_TOKENS, batches_of, with_norm
 from ...readers.images import image_files
+from ...readers.torch_data.new_originals import in_dataset
 from .new_rows import originals_in
 
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ class WholeModel(nn.Module):
 
 
 def reads_images(task: Task) -> bool:
-    return task.image_file_schema is not None
+    return task._original_images is not None
 
 
 def new_features(net: Pretrained, task: Task, kind: str, x: Any, tokenised: Callable[[], Iterator[Any]]) -> Tensor:
@@ -47,7 +48,7 @@ def new_features(net: Pretrained, task: Task, kind: str, x: Any, tokenised: Call
         batches = tokenised()
         backbone = net.loaded(reads_images=False)
     else:
-        samples, count = originals_in(x, task.image_file_schema)
+        samples, count = in_dataset(x, task._original_images) or originals_in(x, task._original_images)
         backbone = net.loaded(reads_images(task))
         batches = batches_of(backbone, samples, count)
     return with_norm(features_of(backbone, batches, torch.device("cpu")), net.norm_for(kind))
@@ -73,8 +74,8 @@ def transformed_shape(net: Pretrained, task: Task) -> list[int]:
     """The shape that a user's transform gives to an image."""
     from PIL import Image
 
-    assert task.image_file_schema and net.module
-    _, height, width = task.image_file_schema["shape"]
+    assert task._original_images and net.module
+    _, height, width = task._original_images["shape"]
     return [*net.module.value.transform(Image.new("RGB", (width, height))).shape]
 
 

@@ -216,7 +216,8 @@ def _from_arrays(x: Any, shape: list[int], task: Task) -> Iterator[Any]:
 def _from_dataset(data: Any, task: Task) -> Iterator[Any]:
     """Batches of inputs, in the order of the dataset."""
     trained = task.value.source if isinstance(task, Datasets) and task.available else None
-    reader = Reader(data, "x", trained.readers[-1].collate if trained else None)
+    reader = Reader(data, "x", trained.readers[-1].collate if trained else None,
+                    trained.readers[-1].converts if trained else None)
     source = DatasetSource([reader])
     source.batch_size = trained.batch_size if trained else 16
     format = trained.format if trained else BatchFormat.of(

@@ -96,7 +96,8 @@ def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:
     if model.backbone and model.backbone.module:   # the graph holds the user's backbone, but cannot hold its transform
         shape = transformed_shape(model.backbone, model.task)
         whole = replace(model, net=WholeModel(model.backbone, model.net, model.kind), row_shape=shape, backbone=None)
-        return _write_graph(whole, folder) | {"needs_transform": True}
+        write_image_reader(folder)
+        return _write_graph(whole, folder) | {"needs_transform": True, "images": model.task._original_images}
     net = model.net
     if (inner := language_model(net)) and inner.quantisation:
         raise BadInput("a model with net.of.quantisation can be exported only as a peft adapter, which this one is "
@@ -104,9 +105,9 @@ def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:
     x = _example(model) if is_tokenised(model.task) and not model.backbone else as_model_input(net, _example(model))
     predictor, x = Predictor(model, x), x.value if isinstance(x, Inputs) else x
     about = {"dtype": map_tensors(lambda t: str(t.dtype).removeprefix("torch."), x), "schema": model.schema}
-    if model.task.image_file_schema:
+    if images := model.task._original_images if model.backbone else model.task.image_file_schema:
         write_image_reader(folder)
-        about["images"] = model.task.image_file_schema
+        about["images"] = images
     if model.backbone:
         about["backbone"] = write_backbone(model.backbone, model.task, model.kind, folder)
     if predictor.probabilities and predictor.activation != "log_softmax":

@@ -30,8 +30,10 @@ class NewSample(w.VBox):
         e, self._run = run.experiment, run
         start = next((event for event in run.events if isinstance(event, Started)), None)
         self._labels = start.labels if start and start.kind == "classification" else []
-        takes_samples = e.task.image_file_schema or e.net.cached_backbone and e.net.cached_backbone.path
-        description = "Image file or folder" if e.task.image_file_schema else "New text"
+        is_named = e.net.cached_backbone and e.net.cached_backbone.path
+        self._reads_images = bool(e.task._original_images if is_named else e.task.image_file_schema)
+        takes_samples = self._reads_images or is_named
+        description = "Image file or folder" if self._reads_images else "New text"
         if description != self.sample.description:
             self.sample.description, self.sample.value = description, ""
         self.status.say("")
@@ -42,7 +44,7 @@ class NewSample(w.VBox):
         run, typed = self._run, self.sample.value.strip()
         if run is None or not typed:
             raise BadInput(f"Fill in “{self.sample.description}” first.")
-        if not run.experiment.task.image_file_schema:
+        if not self._reads_images:
             self.status.say(f"Prediction: {self._labels[run.predict([typed])[0]]}")
             return
         try:

@@ -69,8 +69,8 @@ def test_cross_entropy_by_hand():
 @pytest.mark.parametrize("x, y, how, said", [
     (X, Y[:5], {}, "y has shape"), (X, Y, {"group": [1]}, "group has shape"), (X[:9], Y[:9], {}, "at least 10 samples"),
     (X[:, 0], Y, {}, r"\[samples, features\]"), (np.where(X == 3, np.nan, X), Y, {}, "missing or infinite"),
-    (X, np.where(np.arange(20) == 1, np.nan, 1.0), {}, "y has missing"), (X, ["one"] * 20, {}, "only one class"),
-    (X, Y, {"client": [None] * 20}, "client has missing")])
+    (X, np.full(20, np.nan), {}, "target"), (X, ["one"] * 20, {}, "only one class"),
+    (X, Y, {"client": [None] * 20}, "client")])
 def test_what_cannot_be_learned_from_is_refused(x, y, how, said):
     with pytest.raises(fl.BadInput, match=said):
         fl.from_arrays(x, y, **how)
@@ -84,5 +84,5 @@ def test_rows_that_are_not_here_are_asked_for():
 @pytest.mark.parametrize("gap", [None, float("nan"), pd.NA, pd.NaT], ids=repr)
 def test_any_gap_among_labels_is_said(gap):
     y = np.array(["a", "b"] * 9 + ["a", gap], dtype=object)
-    with pytest.raises(fl.BadInput, match="y has missing values; drop these samples or assign them"):
-        fl.from_arrays(np.eye(20), y)
+    with pytest.warns(UserWarning, match="1 sample is left out"):
+        assert fl.from_arrays(np.eye(20), y, test=0).load().index.tolist() == [*range(19)]

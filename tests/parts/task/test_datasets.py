@@ -198,7 +198,7 @@ def test_partitions_treat_lazy_data_like_tensors(name):
     ({"a": TENSORS, "b": td.Subset(TENSORS, [])}, {}, "client 'b' is empty"), ([], {}, "empty"),
     ([[], TENSORS], {}, "client '0' is empty"), ({"train": TENSORS, "extra": TENSORS}, {}, "not clients"),
     (X, {}, "from_arrays"), (td.ChainDataset([]), {}, "stream"), (td.Subset(TENSORS, [40]), {}, "sample 40"),
-    (Samples(lambda i: ("text", 1)), {}, "tokenise"),
+    (Samples(lambda i: (object(), 1)), {}, "no numeric inputs"),
     (Samples(lambda i: {"a": X[i], "b": 1}), {}, "target"), (Samples(lambda i: (X[i], -1)), {}, "contain -1"),
     (Samples(lambda i: (X[i], np.nan)), {}, "NaN"), (Samples(lambda i: (X[i], 9999 * i)), {}, "regression"),
     (Samples(lambda i: (torch.zeros(1, i + 1), 0)), {}, "cannot be batched"),

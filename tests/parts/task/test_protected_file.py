@@ -8,7 +8,7 @@ import pandas as pd
 import pytest
 import torch
 from PIL import Image
-from torch.utils.data import TensorDataset
+from torch.utils.data import DataLoader, TensorDataset, default_collate
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.guarantee import UNPROTECTED_FILE
@@ -137,6 +137,11 @@ def from_arrays(table, _, **arguments):
     return fl.from_arrays(table[["age", "weight"]] / 100, table.ill, **values(table, arguments))
 
 
+def from_datasets(table, _, **arguments):
+    x = torch.tensor(table[["age", "weight"]].to_numpy() / 100).float()
+    return fl.from_datasets(TensorDataset(x, torch.tensor(table.ill.to_numpy())), **values(table, arguments))
+
+
 def from_folder(table, folder, **arguments):
     listing = table.assign(file=[f"IMG_{i}.png" for i in table.index])
     return fl.from_folder(folder / "photos", table=listing, label="ill", **arguments)
@@ -150,7 +155,7 @@ def from_texts(table, folder, **arguments):
     return fl.from_texts(table.assign(text=TEXTS[table.index]), "ill", tokenizer=folder / "encoder", **arguments)
 
 
-@pytest.mark.parametrize("read", [from_frame, from_arrays, from_folder, from_short_texts, from_texts])
+@pytest.mark.parametrize("read", [from_frame, from_arrays, from_datasets, from_folder, from_short_texts, from_texts])
 @pytest.mark.parametrize("unit", ["sample", "person"])
 @pytest.mark.parametrize("columns", [{}, {"group": "sex"}, {"client": "site"}], ids=["iid", "by group", "natural"])
 def test_nobody_else_moves(read, unit, columns, folder):
@@ -179,7 +184,9 @@ def test_equal_rows_are_divided_like_others_and_by_group_keeps_its_skew():
 def test_what_cannot_be_protected_runs_with_a_caveat():
     x, y = torch.tensor(TABLE[["age", "weight"]].to_numpy() / 100).float(), torch.tensor(TABLE.ill)
     declared, is_late = fl.from_frame(TABLE, schema=schema()), np.arange(N) >= 500
-    sets = {name: TensorDataset(x[i::3], y[i::3]) for i, name in enumerate(["east", "west", "test"])}
+    collated = [
+        DataLoader(TensorDataset(x[i::2], y[i::2]), collate_fn=lambda batch: default_collate(batch)) for i in (0, 1)
+    ]
     changing = fl.from_frame(TABLE.assign(sex=RNG.choice([*"fm"], N)), schema=schema(**GROUPS, id="patient"))
     unprotected = [
         caveats(fl.from_frame(TABLE, schema=schema(numbers=["age"]))),
@@ -188,15 +195,15 @@ def test_what_cannot_be_protected_runs_with_a_caveat():
         caveats(fl.from_arrays(x, y, split_by_time=True)),
         caveats(fl.from_arrays(x, y, split_by_time=True, test=is_late)),
         caveats(fl.from_arrays(x, x[:, 0])),
-        caveats(fl.from_datasets(TensorDataset(x, y), test=sets["test"], validation=0)),
-        caveats(fl.from_datasets(sets)),
+        caveats(fl.from_datasets(collated[0], test=collated[1], validation=0)),
+        caveats(fl.from_datasets(collated, test=0)),
     ]
     protected = [
         caveats(declared, evaluate=fl.Evaluation(validation=0.1)),
         caveats(changing, local=secret("person", epsilon=3)),
         caveats(fl.from_arrays(x, y, split_by_time=True, test=is_late, validation=0)),
         caveats(fl.from_arrays(x, x[:, 0], scale_targets=False)),
-        caveats(fl.from_datasets(sets, validation=0)),
+        caveats(fl.from_datasets(collated, test=0, validation=0)),
         caveats(fl.HeartDisease()),
     ]
     assert [UNPROTECTED_FILE in kinds for kinds in unprotected] == [True] * len(unprotected)

@@ -111,7 +111,8 @@ def warnings_of(make):
 @pytest.mark.parametrize("read", READERS)
 @pytest.mark.parametrize(
     "arguments",
-    [{}, {"test": 0.3}, {"split_by_id": "patient"}, {"split_by_time": "day"}],
+    [{}, {"test": 0.3}, {"split_by_id": "patient"}, {"split_by_time": "day"}]
+    + [{"client": "site"}, {"client": "site", "split_by_time": "day"}],
     ids=lambda arguments: ",".join(arguments),
 )
 def test_all_readers_hold_out_the_same_rows(read, arguments, folder):
@@ -133,7 +134,7 @@ def test_groups_and_clients_follow_their_rows(read, folder):
     assert [task.clients[i] for i in data.client] == [*rows.site]
 
 
-@pytest.mark.parametrize("read", [read for read in READERS if read is not from_datasets])
+@pytest.mark.parametrize("read", READERS)
 def test_masks_choose_rows_and_an_id_on_both_sides_is_reported(read, folder):
     test, validation = np.arange(N) % 5 == 0, np.arange(N) % 5 == 1
     task = read(TABLE, "ill", folder, test=test, validation=validation)
@@ -220,7 +221,7 @@ def test_an_id_in_two_spellings(read, folder):
     assert read not in WITH_CELLS or "'p7'" in task.report.text()  # which the lab shows
 
 
-@pytest.mark.parametrize("read", WITH_CELLS)
+@pytest.mark.parametrize("read", READERS)
 @pytest.mark.parametrize("column", ["ill", "sex", "site", "patient"])
 def test_a_row_with_an_empty_cell_is_left_out_with_a_warning(read, column, folder):
     table = TABLE.assign(**{column: TABLE[column].mask(np.arange(N) == 5)})
@@ -266,11 +267,12 @@ def test_folder_names_keep_their_spelling_because_stored_runs_have_it(tmp_path):
 def test_a_stored_sweep_keeps_its_single_cut_by_time(read, folder, tmp_path, monkeypatch):
     table = TABLE.assign(activity=np.arange(N) // 20 % 3, site=np.arange(N) // 60)
 
-    def losses():
-        e = experiment(read(table, "activity", folder, client="site", split_by_time=True, test=0.4), folder)
+    def losses(**fields):
+        task = read(table, "activity", folder, client="site", split_by_time=True, test=0.4)
+        e = experiment(task.model_copy(update=fields), folder)
         return fl.sweep(e, {"local.lr": [0.1]}, seeds=1, out=tmp_path, progress=False).data.loss.tolist()
 
     with monkeypatch.context() as patch:
         patch.setattr("fedlab_widgets.readers.samples.splitting.SHORTEST_BLOCK", N)  # as earlier versions cut
-        stored = losses()
+        stored = losses(**{"shared_split": False} if read is from_datasets else {})
     assert losses() == stored
