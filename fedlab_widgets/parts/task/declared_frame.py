@@ -69,7 +69,9 @@ def declared_task(load: Callable[[], Table], choices: Mapping[str, Any], name: s
         return SampleTable.joined([_separate_set(argument, *each, rows, schema, scales) for each in named])
 
     test, validation = held_out("test", table.tests or schema.test), held_out("validation", schema.validation)
-    splitting = Splitting(test, validation, *keys.values(), unlabelled=False, by_own_hash=True)
+    splitting = Splitting(
+        test, validation, keys["split_by_time"], keys["split_by_id"], unlabelled=False, by_own_hash=True
+    )
     task, _, _, notes = table_task(samples, Arguments(name, keep_rows, splitting, options, schema.favourable, False))
 
     fields = schema.scale_fields() | {"undeclared_scales": tuple(schema.unscaled)}

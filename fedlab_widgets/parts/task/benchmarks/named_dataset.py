@@ -57,8 +57,8 @@ class NamedDataset(Classification):
 
     def _scorer(self, data: Data | None = None) -> Arrays:
         """A task without samples that has this loss and these metrics."""
-        fields = {name: getattr(self, name) for name in SCORING}
-        return Arrays.model_construct(kind=self.kind, width=data and data.outputs, **fields)
+        fields = {name: getattr(self, name) for name in ("kind", *SCORING)}
+        return Arrays.model_construct(width=data.outputs if data else None, **fields)
 
     @property
     def _has_own_loss(self) -> bool:
@@ -89,16 +89,26 @@ class NamedDataset(Classification):
         return self._scorer().loss(outputs, y) if self._has_own_loss else super().loss(outputs, y)
 
     def batch_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
-        return (self._scorer(data) if self._has_own_loss else super()).batch_loss(outputs, y, data)
+        if self._has_own_loss:
+            return self._scorer(data).batch_loss(outputs, y, data)
+        return super().batch_loss(outputs, y, data)
 
     def summed_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
-        return (self._scorer(data) if self._has_own_loss else super()).summed_loss(outputs, y, data)
+        if self._has_own_loss:
+            return self._scorer(data).summed_loss(outputs, y, data)
+        return super().summed_loss(outputs, y, data)
 
     def additive_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
-        return (self._scorer(data) if self._has_own_loss else super()).additive_loss(outputs, y, data)
+        if self._has_own_loss:
+            return self._scorer(data).additive_loss(outputs, y, data)
+        return super().additive_loss(outputs, y, data)
 
     def check_outputs(self, outputs: Any, y: Tensor, data: Data) -> None:
-        (self._scorer(data) if self._has_own_loss else super()).check_outputs(outputs, y, data)
+        if self._has_own_loss:
+            return self._scorer(data).check_outputs(outputs, y, data)
+        return super().check_outputs(outputs, y, data)
 
     def scoring(self, data: Data) -> tuple[Metric, ...]:
-        return (self._scorer(data) if self.metrics else super()).scoring(data)
+        if self.metrics:
+            return self._scorer(data).scoring(data)
+        return super().scoring(data)
