@@ -129,7 +129,8 @@ def preamble(experiment) -> list[str]:
 def _own_data(task: Arrays) -> list[str]:
     """The call that reads the task's files or, where that is not enough, the task's fingerprint."""
     if reading := reading_of(task):
-        keywords = "".join(f", {name}={_plain(value)}" for name, value in reading.keywords.items())
+        keywords = "".join(f", {name}={_made(value) if isinstance(value, Spec) else _plain(value)}"
+                           for name, value in reading.keywords.items())
         call = f"{reading.reader}({_plain(reading.source)}{keywords})"
         if reading.is_whole:
             notes = [f"# Put {on_one_line(name)} beside this notebook, or give its path." for name in reading.absent]

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 from ..parts.task.arrays import Arrays
 from ..parts.task.origin import origin_of
+from ..readers.tables.declared_schema import Schema
 
 READERS = ("fl.from_file", "fl.from_folder", "fl.from_interactions")
 
@@ -38,7 +39,7 @@ def reading_of(task: Arrays) -> Reading | None:
     try:
         call: Any = ast.parse(task.made_by, mode="eval").body
         reader, (source,) = ast.unparse(call.func), map(ast.literal_eval, call.args)
-        keywords = {keyword.arg: ast.literal_eval(keyword.value) for keyword in call.keywords}
+        keywords = _keywords(call)
     except (SyntaxError, ValueError, TypeError, AttributeError, RecursionError):
         return None
     if reader not in READERS or None in keywords:
@@ -64,6 +65,16 @@ def reading_of(task: Arrays) -> Reading | None:
         if origin and isinstance(keywords.get(argument), str) and keywords[argument] in origin.paths:
             keywords[argument] = located(keywords[argument])
     return Reading(reader, source, keywords, absent, origin is not None and origin.fields == dict(task))
+
+
+def _keywords(call: Any) -> dict[str, Any]:
+    """Each is a literal, or a schema of literals."""
+
+    def value_of(node: Any) -> Any:
+        is_schema = isinstance(node, ast.Call) and ast.unparse(node.func) == "fl.Schema"
+        return Schema(**_keywords(node)) if is_schema else ast.literal_eval(node)
+
+    return {keyword.arg: value_of(keyword.value) for keyword in call.keywords}
 
 
 def _exists(name: Any) -> bool:

@@ -11,6 +11,7 @@ from typing import Any
 
 from ...compat import earlier_tables
 from ...core.spec.keywords import keyword_hints
+from ...core.spec.spec_text import non_default_fields
 from ...readers import splits
 from ...readers.report import REPORTS, warn_user
 from ...readers.samples.splitting import Splitting
@@ -363,10 +364,12 @@ def made_by(task: Arrays, start: str, choices: dict, name: str) -> Arrays:
     }
     if choices.get("schema") is not None:
         usual |= {"outcome": None, "validation": None}
-    objects = ["schema", "test", "loss", "metrics", "output", *SPLIT_BY]
+    objects = ["test", "loss", "metrics", "output", *SPLIT_BY]
     objects += [] if splits.is_share(choices.get("validation")) else ["validation"]
     written = {
         k: k if k in objects and not _is_literal(v) else repr(v) for k, v in {**choices, "name": name}.items()
     }  # objects appear as variables
+    if (schema := choices.get("schema")) is not None:
+        written["schema"] = f"fl.Schema({', '.join(f'{key}={value!r}' for key, value in non_default_fields(schema))})"
     given = [f"{k}={text}" for k, text in written.items() if k not in usual or text != repr(usual[k])]
     return task.model_copy(update={"made_by": f"{start}{', '.join(given)})"})

@@ -256,3 +256,11 @@ def test_a_schema_takes_the_other_arguments_and_refuses_what_it_states(refused):
     refused(lambda: fl.from_frame(table, schema=DECLARED), "schema")
     refused(lambda: fl.from_frame(table.replace("yes", "daily"), schema=schema()), "smoker", "daily")
     refused(lambda: fl.from_frame(table.drop(columns="age"), schema=schema()), "age")
+
+
+def test_printed_code_reads_the_file_with_its_schema(tmp_path):
+    TABLE.to_csv(tmp_path / "t.csv", index=False)
+    task = fl.from_file(tmp_path / "t.csv", schema=schema(**GROUPS, id="patient"), client="site")
+    e, variables = fl.Experiment(task=task, local=secret("person", epsilon=3)), {}
+    exec(e.to_python(), variables)
+    assert "fl.from_file(" in e.to_python() and "sha256" not in e.to_python() and variables["experiment"] == e
