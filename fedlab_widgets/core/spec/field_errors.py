@@ -94,10 +94,11 @@ def _hint(cls: type[BaseModel], name: str, value: object, shelf: dict[str, type[
     elsewhere = bool(slot or "local" in own) and f"{slot}.{name}" not in paths_called(name)
     if hint := keyword_hint(name, value, own, elsewhere and not owners):
         return hint
-    near = difflib.get_close_matches(name, cls.model_fields, 1)
+    arguments = getattr(cls, "_arguments", cls.model_fields.copy)()
+    near = difflib.get_close_matches(name, arguments, 1)
     if near:
         return f"did you mean {near[0]!r}?"
     if owners:
         hint = keyword_hint(name, value, own, elsewhere)
         return f"it belongs to {slot} = {' or '.join(owners)}: select that part first" + (hint and f"; or {hint}")
-    return f"its fields are {', '.join(cls.model_fields)}" if cls.model_fields else "it has no fields"
+    return f"its fields are {', '.join(arguments)}" if arguments else "it has no fields"

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import Any, Literal, Self
+from typing import Any, ClassVar, Literal, Self
 
 import torch
 from pydantic import Field
@@ -48,6 +48,7 @@ class Datasets(UserObject, Supervised):
 
     label = "Your datasets"
     allows_extra_outputs = True
+    _outside_contracts: ClassVar[tuple[str, ...]] = ("originals",)   # it describes the samples
 
     names_clients: bool = Field(False, description="whether the data assign each sample to a client")
     batch_size: int | None = Field(None, ge=1, description="batch size of the DataLoaders")

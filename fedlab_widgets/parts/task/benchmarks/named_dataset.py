@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, ClassVar, Self
 
 from pydantic import Field, model_validator
+from pydantic_core import PydanticCustomError
 from torch import Tensor
 
 from ....core.data.client_data import Data
 from ....core.data.metrics import Metric
+from ....core.errors import BadInput
 from ....core.fast.weighted import ClassWeights
 from ....core.spec.part import FROM_PYTHON
 from ..arrays import Arrays
@@ -44,16 +47,23 @@ class NamedDataset(Classification):
     @model_validator(mode="before")
     @classmethod
     def _with_objective(cls, fields: Any) -> Any:
+        """A loss and metric functions move into `objective`, and only the metrics' names stay."""
         if not isinstance(fields, dict):
             return fields
         fields = dict(fields)
-        loss, metrics = fields.pop("loss", None), fields.get("metrics")
-        if (held := fields.get("objective")) is not None and loss is None:
-            return fields | {"objective": getattr(held, "objective", held)}  # printed code passes the user's task
-        if loss is None and not metrics:
-            return fields | {"metrics": ()}
-        found = Options(cls.kind, loss, metrics or None, fields.get("higher_is_better")).fields(cls.kind, 0)
+        loss, metrics = fields.pop("loss", None), fields.get("metrics") or ()
+        metrics = metrics if isinstance(metrics, (list, tuple)) else [metrics]
+        if loss is None and not any(callable(each) or isinstance(each, Mapping) for each in metrics):
+            held = fields.get("objective")  # printed code passes the user's task
+            return fields | {"metrics": metrics, "objective": getattr(held, "objective", held)}
+        found = _checked(cls.kind, loss, metrics, fields.get("higher_is_better"))
         return fields | {name: found[name] for name in SCORING} | ({} if metrics else {"metrics": ()})
+
+    @model_validator(mode="after")
+    def _knows_metrics(self) -> Self:
+        if self.objective is None and self.metrics:
+            _checked(self.kind, None, self.metrics, self.higher_is_better)
+        return self
 
     def _scorer(self, data: Data | None = None) -> Arrays:
         """A task without samples that has this loss and these metrics."""
@@ -112,3 +122,11 @@ class NamedDataset(Classification):
         if self.metrics:
             return self._scorer(data).scoring(data)
         return super().scoring(data)
+
+
+def _checked(kind: str, loss: Any, metrics: Any, higher_is_better: bool | None) -> dict[str, Any]:
+    """The fields that `Options` gives. Its errors keep their words."""
+    try:
+        return Options(kind, loss, metrics, higher_is_better).fields(kind, 0)
+    except BadInput as error:
+        raise PydanticCustomError("worded", "{text}", {"text": str(error).rstrip(".")}) from None
