@@ -23,6 +23,7 @@ from .sweep_stored import earlier_specs
 
 DERIVED = ("used", "integer_inputs", "float_labels", "column_labels", "width")   # from the data, since 0.4
 READ = ("sha256", "shape", "labels", "groups", "clients", "favourable", "appended", "made_by")
+SCALES = ("target_mean", "target_std")
 LATER_FIELDS = ("ids_of_copies", "image_bits", "byte_texts", "whole_persons", "own_test_set", "own_hashes",
                 "undeclared_scales", "shared_split", "originals")
 UNSTRATIFIED = {"stratified": False, "scaling_follows_model": False, "unlabelled_sha256": ""}
@@ -54,10 +55,12 @@ def _as_stored(task: Any, stored: dict[str, Any]) -> Any:
         if name in fields and name not in stored and fields[name] != (default := type(task).model_fields[name].default):
             task = task.model_copy(update={name: default})
     if fields.get("shared_split") and not task.shared_split and task.target_std and stored.get("target_std"):
-        task = task.model_copy(update={name: tuple(stored[name]) for name in ("target_mean", "target_std")})
-    if stored.get("stratified"):   # only the scale of long-tailed features may have changed since
-        is_current = stored.get("sha256") == fields.get("sha256")
-        return task if is_current else task.model_copy(update={"sha256": stored["sha256"]})
+        task = task.model_copy(update={name: tuple(stored[name]) for name in SCALES})
+    if stored.get("stratified"):   # since then, the scale of long tails or the treatment of gaps may have changed
+        if stored.get("sha256") == fields.get("sha256"):
+            return task
+        then = Arrays(**{name: stored[name] for name in (*READ, *DERIVED, *SCALES) if name in stored})
+        return task.model_copy(update={name: getattr(then, name) for name in then.model_fields_set})
     earlier: dict[str, Any] = {name: value for name, value in UNSTRATIFIED.items() if name in fields}
     if "positive" in fields and "positive" not in stored and task.positive == task.favourable:
         earlier["positive"] = None

@@ -23,6 +23,7 @@ from .supplied import is_supplied, settings_of
 
 WIDTH = 100   # columns that a call may take on one line
 OBJECTS = {"own_backbone": ("backbone", "fl.Pretrained(...), with any transform, of the module"),
+           "objective": ("task", "dataset, called with the same loss= and metrics=. It was"),
            "task": ("task", "task"), "partition": ("indices", "index lists"), "net": ("model", "model"),
            "local": ("train", "training function"), "aggregate": ("rule", "aggregation function"),
            "flower_strategy": ("strategy", "Flower strategy"),

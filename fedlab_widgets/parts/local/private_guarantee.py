@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...core.errors import BadInput
-from ...core.spec.guarantee import SEVERAL_CLIENTS, UNPROTECTED_FILE, Guarantee
+from ...core.spec.guarantee import PERSON_AT_CLIENT, SEVERAL_CLIENTS, UNPROTECTED_FILE, Guarantee
 from ..task.preprocessing import pooled_statistics
 from .unshared import NOTHING_SENT
 
@@ -79,7 +79,7 @@ def _in_words(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
     if private.secret_noise and task._holds_user_data and UNPROTECTED_FILE not in kinds:
         public = "the numbers of samples in all and at each client, and the format of the data"
     if private.protects_persons:
-        unit = "person at one client" if SEVERAL_CLIENTS in kinds else "person"
+        unit = PERSON_AT_CLIENT if SEVERAL_CLIENTS in kinds else "person"
         relation = "add or remove all samples of one ID at one client; a person at m clients has up to m times ε and δ"
         public = f"the numbers of persons, {public}"
     if pooled := pooled_statistics(task):

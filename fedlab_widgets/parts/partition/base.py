@@ -16,6 +16,9 @@ from ...core.flower.wrapped import inherits
 from ...core.spec.auto import auto_validator
 from ...core.spec.part import Part, parts_in, slot
 
+if TYPE_CHECKING:
+    from ..task.base import Task
+
 
 class Partition(Part):
     """Base class of partitions, which assign the training samples to clients once, before training."""
@@ -75,7 +78,7 @@ class Partition(Part):
             Client indices, int64 [n]. If clients share data, the indices of the shards (see `holdings`).
         """
 
-    def _assigns_alone(self, data: Data, protects_persons: bool) -> bool:
+    def _assigns_alone(self, task: Task, protects_persons: bool) -> bool:
         """Whether adding or removing a sample, or else a person, leaves all others at their clients."""
         return False
 

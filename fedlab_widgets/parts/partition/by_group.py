@@ -29,11 +29,9 @@ class ByGroup(Partition):
     def count(self, data):
         return self.clients
 
-    def _assigns_alone(self, data, protects_persons):
-        if data.hashes is None or protects_persons or not data.whole_persons:
-            return data.hashes is not None
+    def _assigns_alone(self, task, protects_persons):
         # A person in several groups follows the first, which one sample can change.
-        return len((data.ids * len(data.groups) + data.group).unique()) == len(data.ids.unique())
+        return task._has_own_hashes and (protects_persons or not dict(task).get("whole_persons"))
 
     def assign(self, data, key):
         blocks = max(len(data.groups), 1)

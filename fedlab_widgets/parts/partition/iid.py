@@ -28,8 +28,8 @@ class IID(Partition):
     def count(self, data):
         return self.clients
 
-    def _assigns_alone(self, data, protects_persons):
-        return data.hashes is not None or self.clients == 1
+    def _assigns_alone(self, task, protects_persons):
+        return task._has_own_hashes or self.clients == 1
 
     def assign(self, data, key):
         if data.hashes is not None:

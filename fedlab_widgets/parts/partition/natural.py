@@ -40,7 +40,7 @@ class Natural(Partition):
     def assign(self, data, key):
         return _values(data, self.column)[1] if self.column else data.client
 
-    def _assigns_alone(self, data, protects_persons):
+    def _assigns_alone(self, task, protects_persons):
         return True
 
     def assign_unlabelled(self, data, unlabelled):

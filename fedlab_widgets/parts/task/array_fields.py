@@ -26,7 +26,9 @@ def as_array(values: Any) -> np.ndarray:
     if hasattr(values, "toarray"):   # sparse, from scikit-learn
         _require_room("a sparse matrix", values.shape, values.dtype.itemsize)
         return values.toarray()
-    return np.asarray(values)
+    array = np.asarray(values)
+    may_hide_gaps = array.dtype.kind == "U" and isinstance(values, (list, tuple)) and "nan" in array
+    return np.array(values, dtype=object) if may_hide_gaps else array
 
 
 def _require_room(what: str, shape: tuple[int, ...], itemsize: int) -> None:

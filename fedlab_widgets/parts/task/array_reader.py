@@ -17,7 +17,7 @@ from ...readers.samples.sample_table import SampleTable, declared_order
 from ...readers.samples.splitting import Splitting, without_gaps
 from ...readers.unlabelled import is_unlabelled
 from .array_fields import features, per_sample
-from .arrays import UNTITLED, Arrays
+from .arrays import UNTITLED, Arrays, earlier_read_as
 from .objective import Options
 from .table_task import Arguments, table_task
 
@@ -117,8 +117,11 @@ def from_arrays(
         unlabelled,
         other_form="(X, y), ",
     )
-    table, splitting = without_gaps(table, splitting)
-    made = table_task(table, Arguments(name, keep_rows, splitting, options, favourable, scale_targets))
+    arguments = Arguments(name, keep_rows, splitting, options, favourable, scale_targets)
+    complete, of_complete = without_gaps(table, splitting)
+    made = table_task(complete, replace(arguments, splitting=of_complete))
+    if complete is not table:  # earlier versions took "" and NaN among strings for names
+        earlier_read_as(made.task, lambda: table_task(table, arguments).task.sha256)
     spellings = [note for column, names in made.names.items() for note in alike(column, names)]
     warn_user(name, [*made.notes, *spellings, *_scale_notes(x, integer_inputs)])
     return made.task.model_copy(update={"integer_inputs": integer_inputs})

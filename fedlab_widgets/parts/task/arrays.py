@@ -138,7 +138,7 @@ class Arrays(Supervised):
     def _split_rows(self) -> dict[str, np.ndarray]:
         """The arrays, with the test set that the samples' own hashes give, if these decide."""
         rows = dict(rows_of(self))
-        if self.own_hashes != "always":
+        if not self._has_own_hashes:
             return {name: values for name, values in rows.items() if name != HASHES}
         if self.own_test_set:
             return rows
@@ -201,7 +201,7 @@ class Arrays(Supervised):
     def external_files(self) -> dict[str, str]:
         """The fingerprints of what the task's own omits: any original images, and IDs whose hashes decide."""
         rows = ROWS.get(self.sha256, {})
-        found = {"an image": rows.get(DIGESTS), "an ID": rows.get(HASHES) if self.own_hashes == "always" else None}
+        found = {"an image": rows.get(DIGESTS), "an ID": rows.get(HASHES) if self._has_own_hashes else None}
         return {f"{what} of task = {self.title!r}": hashlib.sha256(values).hexdigest()
                 for what, values in found.items() if values is not None}
 

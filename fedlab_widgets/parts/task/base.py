@@ -253,8 +253,13 @@ class Task(LegacyTask):
         """Whether an `fl.Schema` has declared its categories and labels."""
         return False
 
+    @property
+    def _has_own_hashes(self) -> bool:
+        """Whether each sample's own hash decides its set and its client."""
+        return False
+
     def _for_secret_noise(self) -> Task:
-        """The task in which each sample's own hash decides its set and its client, if there is one; else this one."""
+        """The task in which they do, if there is one; else this one."""
         return self
 
     def _jointly_drawn_sets(self, validation: float | None) -> list[str]:

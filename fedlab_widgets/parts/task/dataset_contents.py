@@ -42,9 +42,10 @@ SMALL_SAMPLES, SMALL_BYTES = 10_000, 2**25   # data within both limits is read i
 MAX_INFERRED_CLASSES = 1000   # unless there are more samples than classes
 
 
-def _identifiers(field: str, values: np.ndarray, samples: int, given: Any) -> tuple[np.ndarray, tuple[str, ...]]:
+def _identifiers(field: str, values: np.ndarray, samples: int, given: Any,
+                 keeps_gaps: bool) -> tuple[np.ndarray, tuple[str, ...]]:
     """Codes [samples] and names of groups or clients; as in tables, spellings that look identical are one value."""
-    codes, names = array_fields.encoded(array_fields.per_sample(field, values, samples))
+    codes, names = array_fields.encoded(array_fields.per_sample(field, values, samples, gaps=keeps_gaps))
     return array_fields.tidied(codes, names, declared_order(values=given).get("values"))
 
 
@@ -110,7 +111,7 @@ class Contents:
 
     def _gaps(self, train: list[Reader]) -> np.ndarray:
         """The mask of the source's samples that lack a target, or in the training data any other value."""
-        if self.scan.gaps.any():
+        if self.scan.gaps.any() or self.request.keeps_gaps:
             return self.scan.gaps
         own = len(self.positions)
         named = [name for name in COLUMNS if not isinstance(getattr(self.request, name), bool | None)]
@@ -307,7 +308,8 @@ class Contents:
                     raise BadInput(f"{argument}_group is missing. With group= as a sequence, give the {argument} "
                                    "samples' groups too.")
                 values = np.concatenate([values, self._values(f"{argument}_group", readers)])
-        codes, self.fields["groups"] = _identifiers("group", values, len(self.source), self.request.group)
+        codes, self.fields["groups"] = _identifiers("group", values, len(self.source), self.request.group,
+                                                    self.request.keeps_gaps)
         self.group = torch.from_numpy(codes)
 
     def _find_clients(self, clients: dict[str, Reader]) -> None:
@@ -319,7 +321,8 @@ class Contents:
             self.client, names = torch.repeat_interleave(torch.tensor([*map(len, clients.values())])), tuple(clients)
         elif self.request.client is not None:
             values = self._values("client", [*clients.values()])
-            codes, names = _identifiers("client", values, len(self.positions), self.request.client)
+            codes, names = _identifiers("client", values, len(self.positions), self.request.client,
+                                        self.request.keeps_gaps)
             self.client = torch.from_numpy(codes)
         self.client_names = names
         self.fields |= {"clients": names_for_spec(names), "names_clients": self.client is not None}
@@ -356,6 +359,8 @@ class Contents:
         self.notes += [note for field, names in named.items() for note in alike(field, names)]
         if self.request.complete:
             self.notes.append(gap_note(sum(int((~mask).sum()) for mask in self.request.complete)))
+        if scan.has_nan:
+            self.notes.append("Some inputs are NaN, which makes most models diverge. Impute them in the Dataset.")
         if scan.unused:
             self.notes.append(f"Unused fields: {splits.some(scan.unused)}. inputs= chooses the model's inputs.")
         if not scan.repeatable:

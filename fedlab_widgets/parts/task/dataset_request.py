@@ -46,6 +46,7 @@ class Request:
     original: OriginalField | None = None  # if the readers must convert images or texts
     complete: tuple[np.ndarray, ...] = ()  # masks of the samples that have all their values, to be applied in turn
     labelled: np.ndarray | None = None  # then likewise those that have a label
+    keeps_gaps: bool = False  # earlier versions took "" and NaN among strings for names
     as_earlier: Callable[[], Any] | None = None  # makes the task of versions that took splits for clients
 
     @property

@@ -21,6 +21,7 @@ from ...core.machine import processors
 from ...core.random.rng import seeded
 from ...core.user_code.fingerprint import checksum, fingerprint
 from ...core.watched import watched
+from ...readers.samples.sample_table import gaps_in
 from ...readers.torch_data.batch_format import BatchFormat, fields_of, key_in
 from ...readers.torch_data.dataset_reader import is_hugging_face
 from ...readers.torch_data.dataset_source import DatasetSource
@@ -42,7 +43,7 @@ class Scan:
         self.held_out_clients: dict[str, list[Any]] = {name: [] for name in HELD_OUT}
         self.lowest, self.highest, self.binary, self.ignored = math.inf, -math.inf, True, False
         self.dtype: torch.dtype | None = None   # None for strings
-        self.bytes, self.are_pixels = 0, True
+        self.bytes, self.are_pixels, self.has_nan = 0, True, False
         self.gaps = np.zeros(len(source), dtype=bool)   # samples without a target. With any, the scan is incomplete
         self._input_shapes: set[tuple[int, ...]] = set()
         self._target_shapes: set[tuple[int, ...]] = set()
@@ -122,6 +123,7 @@ class Scan:
         if isinstance(x, Tensor) and x.dim() == 2 and x.is_floating_point():
             self._feature_counts.setdefault(name, set()).add(x.shape[1])
         for tensor in tensors_in(x):
+            self.has_nan = self.has_nan or tensor.is_floating_point() and bool(tensor.sum().isnan())
             self.bytes += tensor.numel() * tensor.element_size()
         values = as_array(y)
         if self._target_shapes and text != (self.dtype is None):
@@ -164,7 +166,9 @@ def _lack_target(format: BatchFormat, batch: Any) -> Any:
     y = fields_of(batch).get(format.target)
     if isinstance(y, Tensor):
         return y.isnan().reshape(-1).cpu().numpy() if y.dim() and y.numel() == len(y) else False
-    return [label is None for label in y] if isinstance(y, list) and any(label is None for label in y) else False
+    if isinstance(y, list) and all(label is None or np.isscalar(label) for label in y):
+        return gaps_in([y], len(y))
+    return False
 
 
 def spot_check(source: DatasetSource, read: bool = True) -> str:

@@ -49,7 +49,7 @@ def sets_of(contents: Contents, task: Datasets) -> Sets:
 
 def _shared_sets(contents: Contents, task: Datasets) -> Sets:
     request, samples = contents.request, contents.samples
-    by_own_hash = task.own_hashes == "always"
+    by_own_hash = task._has_own_hashes
     if by_own_hash:
         samples = replace(samples, hash=contents.hashes)
     if request.test is not None:

@@ -282,6 +282,9 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
 def _task(request: Request, settings: Datasets, test: Any, favourable: Any, scale_targets: bool | None,
           notes: Sequence[str] = ()) -> Datasets:
     contents, options = Contents(request), request.options
+    if contents.request.complete and request.as_earlier is None:
+        earlier = partial(_task, replace(request, keeps_gaps=True), settings, test, favourable, scale_targets)
+        contents.request = replace(contents.request, as_earlier=earlier)
     marks, doubts = splits.marked(contents.client_names, test if request.test is None else request.test)
     if marks:
         raise BadInput(f"client has the value {marks[0]!r}, which names a split. Pass these samples as test=, or set "

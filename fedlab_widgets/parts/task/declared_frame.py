@@ -15,7 +15,7 @@ from ...core.identifiers import alike, spell
 from ...readers import splits
 from ...readers.held_out_clients import named_sets
 from ...readers.report import REPORTS, warn_user
-from ...readers.samples.own_hashes import row_hashes
+from ...readers.samples.own_hashes import plain_id, row_hashes
 from ...readers.samples.sample_table import SampleTable, declared_order
 from ...readers.samples.splitting import Splitting
 from ...readers.tables import role_columns, table_schema
@@ -114,12 +114,18 @@ def _rows(table: Table, schema: Schema, client: Any) -> _Rows:
     """Raises BadInput with every way in which the table does not fit the schema."""
     if table.join:
         raise BadInput("join cannot be used with a schema; merge the tables with pandas first")
-    names = [schema.outcome] * bool(schema.labels) + [*filter(None, [schema.sensitive]), *dict(schema.categories)]
+    names = [schema.outcome] * bool(schema.labels) + [
+        *filter(None, [schema.sensitive, schema.id]),
+        *dict(schema.categories),
+    ]
     as_text = [table.frame.columns[i] for i in table_schema.find_columns(table.frame.columns, names).values()]
     frame = table.frame.copy(deep=False)
     for name, column in zip(as_text, table.written(as_text), strict=True):
         frame[name] = column.array
     columns = DeclaredColumns(frame, schema, schema.stored())
+    if columns.problems and table.client is not None:  # so that the rows are numbered as in their own file
+        for source, own in frame.groupby(table.client, observed=True):
+            DeclaredColumns(own, schema, schema.stored()).refuse_problems(f"{source}: ")
     columns.refuse_problems()
 
     used = UsedRows(len(frame))
@@ -133,12 +139,18 @@ def _rows(table: Table, schema: Schema, client: Any) -> _Rows:
 
 def _keys(rows: _Rows, schema: Schema, choices: Mapping[str, Any]) -> dict[str, Any]:
     """`split_by_time` and `split_by_id`, with their values for the rows that are used. Rows without one are dropped."""
+    import pandas as pd
+
     given = {key: choices.get(key) for key in SPLIT_BY}
     if schema.id is not None:
         if not (given["split_by_id"] is None or np.array_equal(given["split_by_id"], schema.id)):
             raise BadInput(f"split_by_id is given, but the schema has id = {schema.id!r}; leave it out")
-        given["split_by_id"] = rows.table.frame.columns[rows.columns.places[schema.id]]
+        given["split_by_id"] = None
     keys = {key: role_columns.split_values(rows.table, key, each) for key, each in given.items()}
+    if schema.id is not None:  # as at sites, its spellings are one person
+        keys["split_by_id"] = pd.DataFrame(
+            {schema.id: [cell and plain_id(cell) for cell in rows.columns.cells(schema.id)]}
+        )
     frames = {key: values for key, values in keys.items() if not isinstance(values, bool | None)}
     for key, values in frames.items():
         rows.used.drop(values.isna().any(axis=1).to_numpy(), f"no value for {key}")

@@ -14,6 +14,7 @@ from ...core.data.metrics import default_metrics, direction_of, named
 from ...core.data.sklearn_metrics import is_scorer, unpacked
 from ...core.data.targets import IGNORE, SUPERVISED_KINDS
 from ...core.errors import BadInput
+from ...core.spec.spec_text import Call
 from ...core.user_code.fingerprint import code_fingerprint, fingerprint
 from ...core.user_code.user_objects import UserObject
 from . import criteria
@@ -62,6 +63,9 @@ class Objective(UserObject):
         if not isinstance(other, Objective):
             raise BadInput(f"task is not {self.title}. Make it again with the same loss and metrics.")
         return super().restored(other, strict)
+
+    def _as_call(self) -> Call:
+        return Call("Objective", [self.title.removeprefix("the task with ")])
 
     def phrase(self) -> str:
         return self.title

@@ -148,11 +148,15 @@ class Supervised(Classification):
     def _holds_user_data(self) -> bool:
         return True
 
+    @property
+    def _has_own_hashes(self) -> bool:
+        return self.own_hashes == "always"
+
     def _for_secret_noise(self) -> Supervised:
         return self.model_copy(update={"own_hashes": "always"}) if self.own_hashes == "if secret" else self
 
     def _jointly_drawn_sets(self, validation: float | None) -> list[str]:
-        if self.own_hashes == "always":
+        if self._has_own_hashes:
             return []
         return [name for name in super()._jointly_drawn_sets(validation) if name != "test" or not self.own_test_set]
 

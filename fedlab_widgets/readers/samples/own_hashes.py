@@ -54,12 +54,13 @@ def row_hashes(rows: np.ndarray, ids: np.ndarray | None = None, owners: np.ndarr
 
 
 def id_hashes(cells: Sequence[str]) -> np.ndarray:
-    """A number for each ID, which depends on no other row.
+    """A number for each `plain_id`, which depends on no other row."""
+    return _digests((plain_id(cell).encode() for cell in cells), PUBLIC_KEY)
 
-    One person must not count as two, so case, the kind of separator, leading zeros and a final ".0" are ignored.
-    """
-    pieces = (ID_PIECE.findall(cell.casefold().removesuffix(".0")) for cell in cells)
-    return _digests((" ".join(piece.lstrip("0") for piece in each).encode() for each in pieces), PUBLIC_KEY)
+
+def plain_id(cell: str) -> str:
+    """One person must not count as two, so case, the kind of separator, leading zeros and a final ".0" are ignored."""
+    return " ".join(piece.lstrip("0") for piece in ID_PIECE.findall(cell.casefold().removesuffix(".0")))
 
 
 def _digests(messages: Iterable[bytes], key: str) -> np.ndarray:

@@ -65,7 +65,8 @@ def with_keys(table: SampleTable, by_time: Any, by_id: Any, as_earlier: bool = F
 def spelling_notes(ids: pd.DataFrame) -> Iterator[str]:
     """Warnings about IDs that may be one person's, such as "P7" and "p7"."""
     for name, column in _text_columns(ids).items():
-        yield from alike(name if isinstance(name, str) else "split_by_id", column.dropna().unique())
+        for note in alike(name if isinstance(name, str) else "split_by_id", column.dropna().unique()):
+            yield f"{note}, or that person counts as two and is less protected by DP"
 
 
 def _numbered_by_position(ids: np.ndarray) -> np.ndarray:
@@ -81,7 +82,7 @@ def _numbered_by_position(ids: np.ndarray) -> np.ndarray:
 def _checked(argument: str, values: Any, samples: int) -> pd.DataFrame:
     import pandas as pd
 
-    if np.shape(values)[:1] != (samples,) or np.ndim(values) > 2 or np.any(pd.isna(np.asarray(values))):
+    if np.shape(values)[:1] != (samples,) or np.ndim(values) > 2 or pd.DataFrame(values).isna().any(axis=None):
         raise BadInput(f"{argument} = {values!r:.40} must be True, or a value for each of the {samples:,} samples")
     return pd.DataFrame(values).copy(deep=False)
 

@@ -95,12 +95,16 @@ class SampleTable:
 
 
 def gaps_in(columns: Iterable[Any], samples: int) -> np.ndarray:
-    """The mask of the samples that lack a value in any of these columns."""
+    """The mask of the samples that have None, NaN or an empty string in any of these columns."""
     import pandas as pd
 
     gaps = np.zeros(samples, dtype=bool)
     for values in columns:
-        gaps |= pd.isna(np.asarray(values)).reshape(samples, -1).any(axis=1)
+        cells = np.asarray(values, dtype=object if isinstance(values, (list, tuple)) else None).reshape(samples, -1)
+        is_empty = pd.isna(cells)
+        if cells.dtype.kind in "OU":
+            is_empty[~is_empty] = cells[~is_empty] == ""
+        gaps |= is_empty.any(axis=1)
     return gaps
 
 

@@ -80,13 +80,13 @@ class DeclaredColumns:
                     )
         return sentences
 
-    def refuse_problems(self) -> None:
+    def refuse_problems(self, source: str = "") -> None:
         """Raise BadInput with all problems, if there are any."""
         problems = [*dict.fromkeys(self.problems)]
         if len(problems) > 1:
             problems.insert(0, f"the file has {len(problems)} problems:")
         if problems:
-            raise BadInput("\n- ".join(problems))
+            raise BadInput(source + "\n- ".join(problems))
 
     def cells(self, name: str, allowed: Sequence[str] = ()) -> list[str | None]:
         """A column as text, spelled as in `allowed` where it matches."""

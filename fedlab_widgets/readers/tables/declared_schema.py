@@ -78,6 +78,7 @@ class Schema(Spec):
         positive: The label that recall, precision and F1 score. By default, the second of two.
         id: The column that names each row's person. A person's rows are held out together, DP-SGD can protect them
             together with `unit="person"`, and a site's budget is then per person. It is no feature, and never leaves.
+            IDs that differ only in case, separators or leading zeros are one person.
 
     Example:
         >>> Schema(outcome="ill", labels=[0, 1], numbers=["age"], categories={"smoker": ["no", "yes"]}).features

@@ -62,7 +62,8 @@ class Collate:
         first = values[0]
         if not isinstance(first, Tensor):
             if isinstance(first, (int, float, np.number, np.bool_)):
-                return values if None in values else torch.from_numpy(np.array(values))
+                are_numbers = not any(value is None or isinstance(value, str) for value in values)
+                return torch.from_numpy(np.array(values)) if are_numbers else values
             if not _is_numeric(first):
                 nested = isinstance(first, (Mapping, tuple, list)) and len(set(map(len, values))) == 1
                 return self._fields(values) if nested else values

@@ -19,6 +19,7 @@ from ...core.errors import BadInput, DiskProblem
 from ...core.files import write_new
 from ...core.random.rng import seeded
 from ...core.spec.guarantee import Guarantee
+from ...engine.privacy.file_caveat import as_published
 from ...parts.net.hugging_face import language_model
 from ...parts.net.special_modules import TextReader
 from ...parts.task.datasets import Datasets
@@ -48,7 +49,7 @@ def save_model(model: FinalModel, folder: Path, run: StoredRun) -> Path:
     if spent := guarantee(run):
         if run.experiment.evaluate.monitored and not run.experiment.task.has_noisy_counts:
             spent = replace(spent, covers=f"{spent.covers}, but not the choice of the round, which used exact metrics")
-        about["privacy"] = privacy_facts(spent, model.unshared)
+        about["privacy"] = privacy_facts(as_published(spent, run.experiment), model.unshared)
     return write_model(model, folder, about)
 
 

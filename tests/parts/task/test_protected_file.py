@@ -11,7 +11,7 @@ from PIL import Image
 from torch.utils.data import DataLoader, TensorDataset, default_collate
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.guarantee import UNPROTECTED_FILE
+from fedlab_widgets.core.spec.guarantee import PERSON_AT_CLIENT, SEVERAL_CLIENTS, UNPROTECTED_FILE
 from fedlab_widgets.engine.build_world import cpu_world, rows_of, split_task
 from tests.tiny_language import WORDS, tiny_model
 
@@ -192,6 +192,7 @@ def test_what_cannot_be_protected_runs_with_a_caveat():
         caveats(fl.from_frame(TABLE, schema=schema(numbers=["age"]))),
         caveats(declared, partition=fl.Dirichlet()),
         caveats(changing),
+        caveats(declared, evaluate=fl.Evaluation(keep_best=True)),
         caveats(fl.from_arrays(x, y, split_by_time=True)),
         caveats(fl.from_arrays(x, y, split_by_time=True, test=is_late)),
         caveats(fl.from_arrays(x, x[:, 0])),
@@ -264,3 +265,26 @@ def test_printed_code_reads_the_file_with_its_schema(tmp_path):
     e, variables = fl.Experiment(task=task, local=secret("person", epsilon=3)), {}
     exec(e.to_python(), variables)
     assert "fl.from_file(" in e.to_python() and "sha256" not in e.to_python() and variables["experiment"] == e
+
+
+def test_the_export_does_not_tell_whether_a_person_is_at_two_clients(tmp_path):
+    def experiment(table):
+        task = fl.from_frame(table, schema=schema(id="patient"), client="site", test=0, validation=0)
+        return fl.Experiment(task=task, net=fl.Logistic(), local=secret("person"), rounds=1)
+
+    travelled = experiment(pd.concat([TABLE, TABLE[TABLE.site == "east"][:1].assign(site="west")]))
+    assert fl.privacy_guarantees(travelled)[0].caveat_kinds == (SEVERAL_CLIENTS,)
+    rest, other_rest = export(travelled, tmp_path / "with")[1], export(experiment(TABLE), tmp_path / "without")[1]
+    assert rest == other_rest and PERSON_AT_CLIENT in json.loads(rest[0]["model.json"])["privacy"]["guarantee"]
+
+
+def test_a_schema_merges_the_spellings_of_an_id_and_names_the_file_with_a_wrong_cell(tmp_path, refused):
+    spellings = TABLE.patient.mask(np.arange(N) % 2 == 0, TABLE.patient.str.replace("P", "p-00"))
+    tasks = [fl.from_frame(each, schema=schema(id="patient")) for each in (TABLE, TABLE.assign(patient=spellings))]
+    assert (
+        tasks[0].sha256 == tasks[1].sha256
+        and len(fl.from_frame(TABLE, schema=schema(id="patient"), test=0).load().ids.unique()) == N // 3
+    )
+    TABLE.to_csv(tmp_path / "basel.csv", index=False)
+    TABLE.assign(smoker=TABLE.smoker.mask(np.arange(N) == 27, "daily")).to_csv(tmp_path / "leeds.csv", index=False)
+    refused(lambda: fl.from_file(tmp_path, schema=schema()), "leeds", "row 28)")

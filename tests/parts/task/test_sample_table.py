@@ -276,3 +276,24 @@ def test_a_stored_sweep_keeps_its_single_cut_by_time(read, folder, tmp_path, mon
         patch.setattr("fedlab_widgets.readers.samples.splitting.SHORTEST_BLOCK", N)  # as earlier versions cut
         stored = losses(**{"shared_split": False} if read is from_datasets else {})
     assert losses() == stored
+
+
+@pytest.mark.parametrize("gap", [float("nan"), None, ""], ids=repr)
+@pytest.mark.parametrize("argument", ["group", "client", "split_by_id"])
+@pytest.mark.parametrize("row", [0, 100])
+def test_a_gap_in_a_list_or_a_field_is_no_name(gap, argument, row):
+    names = [
+        gap if i == row else name for i, name in enumerate(TABLE.site if argument != "split_by_id" else TABLE.patient)
+    ]
+    samples = [{"x": X[i], "y": TABLE.ill[i], "name": names[i]} for i in range(N)]
+    tasks = [
+        fl.from_arrays(X, TABLE.ill, test=0, **{argument: names}),
+        fl.from_datasets(TensorDataset(torch.tensor(X), torch.tensor(TABLE.ill)), test=0, **{argument: names}),
+        fl.from_datasets(samples, test=0, **{argument: "name"}),
+    ]
+    assert [task.load().index.tolist() for task in tasks] == [[*TABLE.index.drop(row)]] * 3
+
+
+def test_a_dataset_with_nan_inputs_is_warned_about():
+    x = torch.tensor(X).index_fill(0, torch.tensor([7]), torch.nan)
+    assert any("NaN" in text for text in warnings_of(lambda: fl.from_datasets((x, torch.tensor(TABLE.ill))))[1])

@@ -29,8 +29,8 @@ class NamedDataset(Classification):
 
     kind: ClassVar[str] = "classification"
 
-    metrics: tuple[str, ...] = Field(
-        (), json_schema_extra=FROM_PYTHON, description="the metrics to record, as in `fl.from_datasets`"
+    metrics: tuple[str, ...] | None = Field(
+        None, json_schema_extra=FROM_PYTHON, description="the metrics to record, as in `fl.from_datasets`"
     )
     higher_is_better: bool | None = Field(
         None, json_schema_extra=FROM_PYTHON, description="direction of the first metric, if its name does not imply it"
@@ -51,13 +51,20 @@ class NamedDataset(Classification):
         if not isinstance(fields, dict):
             return fields
         fields = dict(fields)
-        loss, metrics = fields.pop("loss", None), fields.get("metrics") or ()
-        metrics = metrics if isinstance(metrics, (list, tuple)) else [metrics]
-        if loss is None and not any(callable(each) or isinstance(each, Mapping) for each in metrics):
+        loss, metrics = fields.pop("loss", None), fields.get("metrics")
+        if isinstance(metrics, (str, Mapping)) or callable(metrics):
+            metrics = [metrics]
+        has_functions = isinstance(metrics, (list, tuple)) and any(
+            callable(each) or isinstance(each, Mapping) for each in metrics
+        )
+        if loss is None and not has_functions:
             held = fields.get("objective")  # printed code passes the user's task
-            return fields | {"metrics": metrics, "objective": getattr(held, "objective", held)}
+            return fields | {
+                "metrics": metrics,
+                "objective": getattr(held, "objective", held),
+            }
         found = _checked(cls.kind, loss, metrics, fields.get("higher_is_better"))
-        return fields | {name: found[name] for name in SCORING} | ({} if metrics else {"metrics": ()})
+        return fields | {name: found[name] for name in SCORING} | ({} if metrics else {"metrics": None})
 
     @model_validator(mode="after")
     def _knows_metrics(self) -> Self:
