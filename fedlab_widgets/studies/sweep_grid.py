@@ -24,7 +24,7 @@ from ..compat.sweep_split import (
     with_stored_clients,
     with_stored_split,
 )
-from ..compat.sweep_stored import earlier_row, with_earlier_defaults, with_former_tests
+from ..compat.sweep_stored import earlier_row, specs_below, with_earlier_defaults, with_former_tests
 from ..core.data.headline import Headline
 from ..core.errors import BadInput
 from ..core.events import Event
@@ -33,6 +33,7 @@ from ..core.spec.part import Part, Spec, registered
 from ..core.spec.problem import problems_of
 from ..core.text import listed
 from ..core.types import Stop, never
+from ..core.user_code.file_digest import file_fingerprints
 from ..core.user_code.user_objects import UserObject, refreshed
 from ..engine.execution.executors import Executor, OneByOne
 from ..engine.plan import begin
@@ -50,7 +51,7 @@ from ..runs.report.headline_metric import headlines_of
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.run import Run
 from ..runs.session import record
-from ..runs.store.external_files import check_unchanged
+from ..runs.store.external_files import changed_files, check_unchanged
 from ..runs.store.folder_lock import new_folder
 from ..runs.store.folder_name import folder_for
 from ..runs.store.placement import resized
@@ -234,8 +235,16 @@ class Grid:
               claim: Callable[[Job], bool] = lambda job: True) -> None:
         """Train these runs, several at once where that is asked for or pays. A job's `name` is its (names, seed)."""
         jobs = [Job(run, self.folder(*run), self.cells[run[0]], run[1], self.path) for run in runs]
+        for net in filter(file_fingerprints, {job.base.net for job in jobs}):
+            self._require_same_files(net)
         with self.reuse.recording(job.name[0] for job in jobs):
             Runs(here, on_event, self.executor, self.device, self.workers, stop=stop, claim=claim).train(jobs)
+
+    def _require_same_files(self, net: Spec) -> None:
+        """Runs on two revisions of a pretrained model must not be averaged."""
+        for spec in specs_below(self.path):
+            if changed := next(changed_files(spec.parent, net), None):
+                raise BadInput(f"in {spec.parent}, {changed}; choose another folder for out")
 
     def events(self, names: tuple[str, ...], seed: int, stop: Stop = never,
                workers: int | None = None) -> Iterator[Event]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import warnings
+from collections.abc import Iterator
 from pathlib import Path
 
 from ...core.errors import BadInput
@@ -59,13 +60,18 @@ def _recorded(folder: Path) -> dict[str, str]:
                        "without checking the model's files") from None
 
 
-def check_unchanged(folder: Path, spec: Spec, strict: bool) -> None:
-    """Raise BadInput, or warn unless `strict`, if files differ from those that the run in `folder` began with."""
+def changed_files(folder: Path, spec: Spec) -> Iterator[str]:
+    """A clause for each file that differs from the one that the run in `folder` began with."""
     recorded = _recorded(folder)
     for what, now in _fingerprints(spec).items() if recorded else ():
         if (before := recorded.get(what, now)) != now:
-            problem = f"{what} has changed since this run began (SHA-256 {before!s:.12}…, now {now:.12}…)"
-            if strict:
-                raise BadInput(f"{problem}; restore the original files, or pass strict=False to run.model or "
-                               "run.resume to use these anyway")
-            warnings.warn(problem, stacklevel=4)
+            yield f"{what} has changed since this run began (SHA-256 {before!s:.12}…, now {now:.12}…)"
+
+
+def check_unchanged(folder: Path, spec: Spec, strict: bool) -> None:
+    """Raise BadInput for any `changed_files`, or warn unless `strict`."""
+    for problem in changed_files(folder, spec):
+        if strict:
+            raise BadInput(f"{problem}; restore the original files, or pass strict=False to run.model or run.resume to "
+                           "use these anyway")
+        warnings.warn(problem, stacklevel=4)

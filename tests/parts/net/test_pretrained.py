@@ -382,7 +382,7 @@ def test_a_sentence_encoder_is_pooled_as_it_declares_but_saved_specs_keep_the_me
 
 
 @pytest.mark.slow
-def test_a_run_keeps_its_revision_of_a_model_on_the_hub(tmp_path, monkeypatch):
+def test_a_run_keeps_its_revision_of_a_model_on_the_hub(tmp_path, monkeypatch, refused):
     monkeypatch.setattr("huggingface_hub.constants.HF_HUB_CACHE", str(tmp_path / "hub"))
     monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
     repository, texts = tmp_path / "hub/models--example--encoder", tiny_texts(20)
@@ -397,8 +397,10 @@ def test_a_run_keeps_its_revision_of_a_model_on_the_hub(tmp_path, monkeypatch):
     whole = fl.run(e, "whole", progress=False)
     fl.run(e.changed(rounds=1), "part", progress=False)
     expected = whole.predict(on="test").probabilities
+    fl.sweep(e, {"rounds": [1]}, seeds=1, out="sweep", progress=False)
     publish("b" * 40, 1)
     fl.clear_features()
     for run in (fl.open_run("whole"), fl.open_run("part").resume(rounds=3, progress=False)):
         assert np.allclose(run.predict(on="test").probabilities, expected, atol=1e-6)
+    refused(lambda: fl.sweep(e, {"rounds": [1]}, seeds=2, out="sweep", progress=False), "example/encoder")
     assert not np.allclose(fl.run(e, "new", progress=False).predict(on="test").probabilities, expected, atol=1e-6)

@@ -190,7 +190,7 @@ def test_ordinary_tables_get_no_warning(frame, keys):
 
 def test_confirming_a_random_split_changes_no_sample():
     plain, confirmed = (fl.from_frame(TABLE, "y", split_by_time=how, split_by_id=how) for how in (None, False))
-    assert plain.sha256 == confirmed.sha256 and set(rows_of(plain)) == {"x", "y", "group"}
+    assert plain.sha256 == confirmed.sha256 and set(rows_of(plain)) == {"x", "y", "group", "hashes"}
 
 
 @pytest.mark.parametrize("keys", [{}, {"zero_based": False, "comment": "made here"}, {"query_id": np.arange(N) // 9}])

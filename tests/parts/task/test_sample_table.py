@@ -11,6 +11,7 @@ from torch import nn
 from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.data.model_io import call, main_output
 from fedlab_widgets.engine.build_world import cpu_world
 from tests.tiny_language import WORDS, tiny_model
 
@@ -165,6 +166,18 @@ def test_the_recorded_loss_is_that_of_plain_pytorch(read, target, kind, loss, fo
         outputs = run.model()(cpu_world(e).data.test_x)
     expected = loss(outputs, y) if kind == "classification" else loss(outputs.view_as(y), y.float())
     assert e.task.kind == kind and run.history.loss.iloc[-1] == pytest.approx(float(expected), rel=1e-4)
+
+
+@pytest.mark.parametrize(("target", "loss"), [("age", nn.L1Loss()), (["ill", "pale"], nn.BCEWithLogitsLoss())])
+def test_a_whole_text_model_records_the_loss_of_plain_pytorch(target, loss, folder):
+    task = from_texts(TABLE, target, folder, loss=loss)
+    net = fl.HuggingFace(path=str(folder / "encoder"))
+    run = fl.run(fl.Experiment(task=task, net=net, partition=fl.IID(clients=2), rounds=1), progress=False)
+    x, y = task.load().test_x.load()
+    with torch.no_grad():
+        outputs = main_output(call(run.model().eval(), x))
+    assert y.flatten().tolist() == pytest.approx(np.ravel(TABLE[target][in_test_set(task)]))
+    assert run.history.loss.iloc[-1] == pytest.approx(float(loss(outputs.view_as(y), y)), rel=1e-4)
 
 
 @pytest.mark.parametrize("read", READERS)
