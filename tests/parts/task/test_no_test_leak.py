@@ -214,7 +214,8 @@ def test_runs_that_trained_on_splits_find_their_rows():
         os.chdir(layout)
         task = LAYOUTS[layout][0]()
         if layout == "pairs of datasets":
-            stored = task.model_copy(update={"sha256": fingerprint, "clients": tuple(PAIRS), "shape": (36, 1)})
+            stored = task.model_copy(update={"sha256": fingerprint, "clients": tuple(PAIRS), "shape": (36, 1),
+                                             "shared_split": False, "own_test_set": False})
             assert len(stored.restored(task).load().client.unique()) == 4
         else:
             assert task.sha256 != fingerprint and same_data(task, fingerprint)

@@ -69,5 +69,5 @@ def test_a_drawn_test_set_is_not_trained_on_through_a_repetition(way):
 
 def test_a_run_keeps_the_split_that_it_began_with():
     task = fl.from_datasets([LAZY, LAZY])
-    earlier = task.model_copy(update={"disjoint_test": False})
-    assert (len(task.load().test_y), len(earlier.restored(task).load().test_y)) == (8, 16)
+    earlier = [task.model_copy(update={"shared_split": False, "disjoint_test": flag}) for flag in (True, False)]
+    assert [len(each.restored(task).load().test_y) for each in earlier] == [8, 16]
