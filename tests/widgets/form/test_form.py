@@ -14,6 +14,7 @@ from fedlab_widgets.experiments.experiment import Evaluation
 from fedlab_widgets.experiments.methods.recipes import is_method
 from fedlab_widgets.experiments.paths import differences, value_at
 from fedlab_widgets.experiments.recipes import BOOK
+from fedlab_widgets.experiments.supplied import hidden_fields
 from fedlab_widgets.parts.task.benchmarks.downloadable import Downloadable
 from fedlab_widgets.widgets.form.fields import Field, PartList
 from fedlab_widgets.widgets.form.form import Form
@@ -65,7 +66,7 @@ def changes(before, after):
 
 def paths_of(spec, prefix=""):
     """Every path that a spec has, parts within parts included."""
-    for name in type(spec).model_fields:
+    for name in type(spec).model_fields.keys() - {*hidden_fields(type(spec))}:
         value, path = getattr(spec, name), prefix + name
         if not isinstance(value, Evaluation):
             yield path
@@ -141,7 +142,7 @@ def test_a_part_can_be_chosen_and_shows_its_fields(form, slot, name):
     assert form.problem == ""
     cls, there = catalogue(slot)[name], {leaf.path for leaf in form.fields()}
     at = f"{path}.0" if isinstance(value_at(form.experiment, path), tuple) else path
-    assert {f"{at}.{n}" for n in cls.model_fields} <= there
+    assert {f"{at}.{n}" for n in cls.model_fields if n not in hidden_fields(cls)} <= there
     if not many:
         assert form.field(path).says.value
 
