@@ -93,6 +93,7 @@ class Change(Enum):
     FAST_NOISE = 10, "without the C kernels, DP-SGD added its noise to the gradient first, with other rounding"
     INDEPENDENT_EVALUATION = 10, "a method's own training also chose how models were evaluated, with other rounding"
     AUTOMATIC_RATE = 10, "the learning rate defaulted to 0.1, and AdamW had the defaults of DiLoCo"
+    BINS_FOLLOW_NOISE = 10, "under DP-SGD, thresholds had all their bins, however much noise each got"
     FILE_CAVEAT = 10, "under secret noise, no caveat was recorded if epsilon did not hold for the user's file"
 
     def __init__(self, revision: int, before: str) -> None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import threading
 import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Literal
 from weakref import WeakKeyDictionary
@@ -91,10 +91,12 @@ class World:
     original: tuple[Data, Shards] | None = None
     releases: tuple[Release, ...] = ()    # the fairness statistics that are noised or masked
     privacy_unit: str = ""                # what their noise protects: "sample" or "client"
+    release_noise: Mapping[str, float] = field(default_factory=dict)   # under DP-SGD, its deviation in a row, by part
     weighted_passes: Weighted | None = None   # on the plain path: for optimisers that apply class weights
     pooled_panel: Tensor | None = None    # in centralised training: the evaluation clients among those that were pooled
     planned_rounds: Tensor | None = None   # [N]: how often each client is sampled, if its noise depends on that
     protects_persons: bool = False        # whether DP-SGD treats the samples of an ID as one
+    noise_shares: int = 1                 # each client adds 1 / so many of the variance of DP-SGD's noise
     asks_for_secrecy: bool = False        # see `has_secret_noise`
     evaluation_paths: dict[str, Any] | None = None   # if only training is plain: the fields of `for_evaluation`
 
@@ -118,6 +120,14 @@ class World:
     def protected_counts(self) -> Tensor:
         """How many of the units that DP-SGD protects each client trains on, [N]: samples or persons."""
         return self.shards.persons.counts if self.protects_persons else self.shards.train
+
+    def contributors(self, ids: Tensor) -> int:
+        """How many of these clients add their share of noise to a sum. One without samples has the weight zero."""
+        return int((self.protected_counts[ids] > 0).sum())
+
+    def lacks_noise(self, ids: Tensor) -> bool:
+        """Whether the clients share the noise, and a sum over these must not be opened or used."""
+        return self.noise_shares > 1 and self.contributors(ids) < self.noise_shares
 
     @property
     def has_secret_noise(self) -> bool:

@@ -306,7 +306,8 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
                     rounds=e.rounds, fairness=e.fairness, eligible=e.participation(world.clients).eligible,
                     revision=revision, releases=releases_of(e, revision), privacy_unit=privacy_unit(e),
                     planned_rounds=planned_rounds(e, world.shards.train, revision),
-                    protects_persons=e.local.protects_persons, asks_for_secrecy=e.local.draws_secret_noise)
+                    protects_persons=e.local.protects_persons, asks_for_secrecy=e.local.draws_secret_noise,
+                    noise_shares=e.local._noise_shares(e))
     return for_gpu(for_class_weights(world, e), e)
 
 

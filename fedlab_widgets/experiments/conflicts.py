@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from ..core.errors import BadInput
 from ..core.language import translate, translate_label
 from ..core.spec.part import Part
-from ..parts.aggregate.mean import Mean
+from ..parts.aggregate.mean import BOUNDED_MEAN, Mean
 from ..parts.privatise.gaussian import Gaussian
 from ..parts.privatise.local_noise import LocalNoise
 from .editing import edit, replace
@@ -19,7 +19,6 @@ from .privacy_choice import are_few, budget_of, with_dp_sgd, without_dp_sgd
 # The slots that can give way. The data, their partition and the model are never offered up.
 SLOTS = ("aggregate", "fairness", "local", "encode", "schedule", "distribute", "personalise", "server", "network",
          "attack", "probe", "privatise")
-BOUNDED_MEAN = {"weights": "uniform", "denominator": "expected"}   # the mean for which central DP can be calibrated
 
 
 class Resolution(NamedTuple):

@@ -30,7 +30,7 @@ from ..core.spec.saved_spec import CUSTOM_PARTS, SavedSpec
 from ..core.spec.spec_help import document_fields
 from ..core.spec.spec_text import Call, keyword_texts
 from ..parts.aggregate.base import Aggregate
-from ..parts.aggregate.mean import Mean
+from ..parts.aggregate.mean import BOUNDED_MEAN, Mean
 from ..parts.attack.base import Attack
 from ..parts.distribute.base import Distribute
 from ..parts.distribute.broadcast import Broadcast
@@ -242,6 +242,13 @@ class Experiment(Spec):
     @classmethod
     def _one_for_each_kind(cls, value):
         return {"part": catalogue_key(DifferentNets), "nets": value} if isinstance(value, (list, tuple)) else value
+
+    @model_validator(mode="after")
+    def _mean_for_central_noise(self):
+        """The default mean has no bound on a client's weight, to which the noise could be calibrated."""
+        if self.privatise is not None and self.privatise.central and self.aggregate == Mean():
+            vars(self)["aggregate"] = Mean(**BOUNDED_MEAN)
+        return self
 
     @model_validator(mode="after")
     def _automatic_values(self, info):

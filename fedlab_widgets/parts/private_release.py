@@ -70,10 +70,23 @@ def upload_bytes(release: Release, world: World, values: int) -> int:
 
 def deviation(release: Release, plan: Plan) -> float:
     """The standard deviation of the noise: on each client's sum under DP-SGD, and otherwise on the total."""
-    account: Any = plan.ledger
     if release.unit == "sample":
-        account = plan.experiment.local.optimiser_in_force.account_in(plan.world)
-    return account.statistics[release.demand] * release.statistic.bound
+        return deviation_at_clients(release, plan.experiment.local, plan.world)
+    ledger: Any = plan.ledger
+    return ledger.statistics[release.demand] * release.statistic.bound
+
+
+def deviation_at_clients(release: Release, local: Any, world: World) -> float:
+    """Under DP-SGD: a share of the noise if only the total is used and clients share theirs, and else all of it."""
+    whole = local.optimiser_in_force.account_in(world).statistics[release.demand] * release.statistic.bound
+    return whole if release.per_client else whole / math.sqrt(world.noise_shares)
+
+
+def noise_in_rows(local: Any, world: World) -> dict[str, float]:
+    """Under DP-SGD, by part: the deviation of each value that it gets after the last round."""
+    return {release.part.name: deviation_at_clients(release, local, world)
+            * math.sqrt(1 if release.per_client else len(world.eligible))
+            for release in world.releases if release.demand.timing is Timing.LAST}
 
 
 def expected_weight(release: Release, plan: Plan) -> float:
@@ -83,7 +96,7 @@ def expected_weight(release: Release, plan: Plan) -> float:
 
 
 def _for_samples(release: Release, plan: Plan, cohort: Cohort, values: Tensor) -> Sums:
-    """Every client adds all the noise that its samples need, so no server is trusted."""
+    """Every client adds its noise, so no server sees an exact value."""
     noise, sizes = deviation(release, plan), cohort.sizes.double()
     if plan.world.protects_persons:
         sizes = plan.world.protected_counts[cohort.ids].double()
@@ -94,7 +107,10 @@ def _for_samples(release: Release, plan: Plan, cohort: Cohort, values: Tensor) -
         noisy = values + noise * secret.normals(cohort.ids, values.shape[1], values)
     if release.per_client:
         return Sums(noisy, noise, sizes)
-    return Sums(_total(release, plan, cohort, noisy), noise * math.sqrt(len(cohort)), sizes.sum()[None])
+    total = noisy.new_zeros(1, noisy.shape[1])
+    if not plan.world.lacks_noise(cohort.ids):
+        total = _total(release, plan, cohort, noisy)
+    return Sums(total, noise * math.sqrt(len(cohort)), sizes.sum()[None])
 
 
 def _for_clients(release: Release, plan: Plan, cohort: Cohort, values: Tensor) -> Sums:

@@ -13,7 +13,13 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.fast.weighted import class_weights_of
 from fedlab_widgets.engine.build_world import cpu_world
 
-PRIVACY = {"default": None, "ε = 3": 3, "ε = 1": 1}
+PRIVACY = {
+    "default": None,
+    "ε = 3": {"epsilon": 3},
+    "ε = 1": {"epsilon": 1},
+    "shared 3": {"epsilon": 3, "shared_by": "auto"},
+    "shared 1": {"epsilon": 1, "shared_by": "auto"},
+}
 MAX_LINEAR_VALUES = 3_000_000  # of the features; cross-validation on more takes minutes
 
 
@@ -79,9 +85,14 @@ def scores(e):
     scorer = Scorer(e)
     found = {("score", "linear"): scorer.linear()}
     metrics = {}
-    for name, epsilon in PRIVACY.items():
-        local = e.local.private(epsilon=epsilon) if epsilon else e.local
-        run = fl.run(e.changed(local=local), progress=False, workers=1)
+    for name, privacy in PRIVACY.items():
+        changes = {"local": e.local.private(**privacy)} if privacy else {}
+        if name.startswith("shared"):
+            changes["encode"] = fl.SecureSum()
+            if e.problems(**changes):  # as with Adam
+                found["score", name] = metrics["metric", name] = np.nan
+                continue
+        run = fl.run(e.changed(**changes), progress=False, workers=1)
         found["score", name] = scorer.federated(run)
         metrics["metric", name] = run.reported[run.metric] if run.status == "finished" else np.nan
     return found | metrics

@@ -83,6 +83,19 @@ class SampleAccount:
                 kept[size] = steps
         return [*kept]
 
+    def for_all(self, workloads: Iterable[Workload]) -> SampleAccount:
+        """The account in which these have the noise of its only workload, whose rate and steps they share."""
+        (multiplier,) = self.multipliers.values()
+        by_size = {work.size: work for work in workloads}
+        return replace(self, workloads=by_size, multipliers=dict.fromkeys(by_size, multiplier))
+
+    def with_less_noise(self, fraction: float) -> SampleAccount:
+        """The account against someone to whom only this fraction of all the noise's variance is unknown."""
+        scale = math.sqrt(fraction)
+        statistics = StatisticsNoise(tuple((demand, scale * z) for demand, z in self.statistics.multipliers))
+        multipliers = {size: scale * z for size, z in self.multipliers.items()}
+        return replace(self, multipliers=multipliers, statistics=statistics)
+
     def breakdown(self, clients: list[tuple[int, int]], finished: bool) -> dict[str, float]:
         """The largest epsilon that training and each statistic would have alone."""
         rounds = max((rounds for _, rounds in clients), default=0)

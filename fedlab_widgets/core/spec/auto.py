@@ -77,10 +77,11 @@ def written_alike(one: Any, other: Any) -> bool:
 
 
 def set_auto(spec: S, names: Iterable[str]) -> S:
-    """Record which fields of a new spec are "auto". An empty one, such as `epochs` beside `steps`, is not."""
+    """Record which fields of a new spec are "auto". An empty alternative, such as `epochs` beside `steps`, is not."""
     values = vars(spec)
     values.pop(AUTO_NAMES, None)
-    if kept := frozenset(name for name in names if name in auto_fields(type(spec)) and values[name] is not None):
+    empty = {name for group in getattr(spec, "alternatives", ()) for name in group if values[name] is None}
+    if kept := frozenset(name for name in names if name in auto_fields(type(spec)) and name not in empty):
         values[AUTO_NAMES] = kept
     return spec
 

@@ -45,8 +45,9 @@ class Guarantee:
     """One privacy guarantee of an experiment or run. A part yields these from `guarantees`.
 
     Attributes:
-        mechanism: "central DP", "local DP", "distributed DP", "DP-SGD", "label DP", "silo-level DP", "secure
-            aggregation", "private thresholds" or "private evaluation"; the name of a custom part.
+        mechanism: "central DP", "local DP", "distributed DP", "DP-SGD", "distributed DP-SGD", "DP-SGD with shared
+            noise", "label DP", "silo-level DP", "secure aggregation",
+            "private thresholds" or "private evaluation"; the name of a custom part.
         unit: What is protected: "client", "person", "sample", "user", "label" or "update". Where a task's sample is
             not a record of the data, DP-SGD names it: "window of a text" or "node after propagation".
         slot: The experiment's field that provides the guarantee; filled in when the guarantees are collected.
@@ -59,6 +60,7 @@ class Guarantee:
         warning: Why the epsilon that a run recorded is wrong or may be, or "".
         caveats: What qualifies the guarantee in this experiment or run; filled in likewise.
         spent_on: If epsilon covers several releases, a function from a round to their `breakdown`.
+        against: If epsilon depends on who attacks, a function from a round to the `epsilon_against` each.
         seeded: Whether the noise follows from the run's seed, so that whoever guesses that can remove it.
 
     Example:
@@ -79,6 +81,7 @@ class Guarantee:
     caveats: tuple[Caveat, ...] = field(default=(), compare=False)
     spent_on: Callable[[int], dict[str, float]] | None = field(default=None, repr=False, compare=False)
     seeded: bool = True
+    against: Callable[[int], dict[str, float]] | None = field(default=None, repr=False, compare=False)
 
     def epsilon_after(self, round: int) -> float | None:
         """Epsilon after a round, from 0 to `rounds`: an upper bound, infinite without noise."""
@@ -104,6 +107,11 @@ class Guarantee:
         """
         return self.spent_on(self.rounds) if self.spent_on and 0 < (self.epsilon or 0) < math.inf else {}
 
+    @cached_property
+    def epsilon_against(self) -> dict[str, float]:
+        """With shared noise, the epsilon against each kind of attacker, such as "another client"; otherwise empty."""
+        return self.against(self.rounds) if self.against and self.rounds else {}
+
     @property
     def caveat_kinds(self) -> tuple[str, ...]:
         """Each kind of caveat once."""
@@ -122,7 +130,9 @@ class Guarantee:
     @property
     def terms(self) -> str:
         """Epsilon with its unit, what it covers, who is trusted and where the noise comes from, as sentences."""
-        return f"{self}. {self.conditions}"
+        each = [f"{who}, ε = {_amount(epsilon)}" for who, epsilon in self.epsilon_against.items()]
+        against = f" Against {'; against '.join(each)}." if each else ""
+        return f"{self}.{against} {self.conditions}"
 
     @property
     def conditions(self) -> str:
@@ -138,5 +148,9 @@ class Guarantee:
     def __str__(self) -> str:
         if self.epsilon is None:
             return f"{self.mechanism} (no ε){self.qualification}"
-        amount = "∞" if self.epsilon == math.inf else f"{self.epsilon:.3g}"
+        amount = _amount(self.epsilon)
         return f"ε = {amount}, δ = {self.delta or 0:.2g} per {self.unit} ({self.mechanism}){self.qualification}"
+
+
+def _amount(epsilon: float) -> str:
+    return "∞" if epsilon == math.inf else f"{epsilon:.3g}"

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...core.accounting.budget import Timing
 from ...core.spec.problem import Problem
+from ...core.text import listed
 from ...core.user_code.user_objects import implements
 from ...parts.encode.secure_aggregation import KEYS_DOWN, KEYS_UP, key_bytes
 from ...parts.fairness.releases import Release
@@ -75,6 +76,9 @@ def release_warnings(plan: Plan) -> Iterator[Problem]:
     """The statistics that their noise is likely to drown."""
     world = plan.world
     for release in (release for release in world.releases if release.unit):
+        if (hidden := release.part._hidden_groups(world)) is not None:
+            yield from _about_hidden_groups(release, plan, hidden)
+            continue
         if release.unit == "client":
             counted, slot, more = expected_weight(release, plan), "privatise", "more clients"
         else:
@@ -85,3 +89,14 @@ def release_warnings(plan: Plan) -> Iterator[Problem]:
             yield Problem(f"the privacy budget is small for fairness = {release.part.name}: the noise on each of its "
                           f"statistics is {noise:.0%} of their total, so it may have little effect",
                           f"use a larger epsilon, or {more}", ("fairness", slot))
+
+
+def _about_hidden_groups(release: Release, plan: Plan, hidden: list[str]) -> Iterator[Problem]:
+    if not hidden:
+        return
+    names, compares_others = listed(map(repr, hidden)), len(plan.world.data.groups) - len(hidden) > 1
+    result = "will leave them as they are" if compares_others else "cannot act, and would spend its budget in vain"
+    can_share = plan.world.noise_shares == 1 < plan.world.clients and not release.per_client
+    fix = "share the noise with local.shared_by, " * can_share + "use a larger epsilon, or merge small groups"
+    yield Problem(f"the privacy noise is likely to hide the counts of {names}, so fairness = {release.part.name} "
+                  f"{result}", fix, ("fairness", "local"))

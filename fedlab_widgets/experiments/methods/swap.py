@@ -14,9 +14,9 @@ from ...core.errors import BadInput
 from ...core.spec.auto import with_computed
 from ...core.spec.problem import PrivacyProblem, Problem
 from ...core.spec.sharing import on_setting, replaces_setting, setting_of, without_setting
+from ...parts.aggregate.mean import BOUNDED_MEAN
 from ...parts.partition.base import unpooled
 from ..automatic import usual_optimiser
-from ..conflicts import BOUNDED_MEAN
 from ..editing import METHOD, replace
 from ..experiment import Experiment, Unchecked
 from ..incompatibilities import misfits

@@ -15,10 +15,11 @@ from ...core.errors import BadInput
 from ...core.spec.auto import AUTO, AUTO_NAMES, auto_fields, auto_names
 from ...core.spec.part import Part, Spec, catalogue, parts_in
 from ...core.spec.problem import PrivacyProblem, problems_of, refuse
+from ...parts.aggregate.mean import BOUNDED_MEAN
 from ...parts.local.private_sgd import PrivateSGD
 from ...parts.privatise.gaussian import Gaussian
 from ..changes import draft, put
-from ..conflicts import BOUNDED_MEAN, Resolution, resolutions
+from ..conflicts import Resolution, resolutions
 from ..editing import renamed, replace
 from ..experiment import Evaluation, Experiment, Unchecked
 from ..methods.algorithm import METHOD_SLOTS, combined, named

@@ -1,4 +1,4 @@
-from typing import Literal
+from typing import Any, Literal
 
 import torch
 from pydantic import Field
@@ -7,6 +7,8 @@ from ...core import large_tensors
 from ...core.spec.part import part
 from ...core.types import Kind
 from .base import Aggregate
+
+BOUNDED_MEAN: dict[str, Any] = {"weights": "uniform", "denominator": "expected"}   # for which central DP is calibrated
 
 
 @part

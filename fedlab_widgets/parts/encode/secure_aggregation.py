@@ -84,7 +84,7 @@ def _unmask(codec: SecureSum, uploads: Iterator[Upload], ctx: RoundContext) -> I
         numbers = upload.payload.tensors["sum"]
         some = unsigned(numbers).sum(0, dtype=f"u{numbers.element_size()}")
         total = some if total is None else total + some
-    if total is None:
+    if total is None or ctx.world.lacks_noise(cohort.ids):
         return
     if (opened := _session(codec, ctx).opened(total, cohort.ids)) is None:
         ctx.warn(f"{len(cohort):,} of {cohort.invited:,} clients participated, too few to unmask the sum; secure "

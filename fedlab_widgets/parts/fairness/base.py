@@ -46,6 +46,10 @@ class Fairness(LegacyFairness):
         """Return the server's initial state; `own` holds its per-client state."""
         return Memory()
 
+    def _hidden_groups(self, world: World) -> list[str] | None:
+        """The groups whose counts the privacy noise will hide from it, by its own rule; None if it has none."""
+        return None
+
     def declare_statistic(self, unit: str) -> Statistic | None:
         """Declare the sum over samples that clients report, so that the part can run under differential privacy.
 

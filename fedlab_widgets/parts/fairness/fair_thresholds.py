@@ -26,11 +26,12 @@ from .base import Fairness, message_kinds
 from .equalised_odds import equalised
 from .forward_pass import looks
 from .group_losses import good_label, problems_with_groups
-from .noisy_counts import hidden_groups
+from .noisy_counts import hidden_groups, label_term
 from .post_processing import OFFSETS, final_messages, final_stages
 from .releases import privacy_unit
+from .sample_sums import sample_sums
 from .score_histograms import ScoreHistogram, subdivided
-from .statistic import Statistic
+from .statistic import Sample, Statistic, Sums
 from .threshold_objective import Objective
 
 if TYPE_CHECKING:
@@ -62,7 +63,8 @@ class FairThresholds(Fairness):
     - "both": one r for every group at every client, which closes both gaps.
 
     If training has differential privacy, its epsilon covers the histograms, and a group that is too small to measure
-    keeps the threshold 1/2. Client-level DP uses at most 6 bins. Otherwise, with `epsilon`, each count gets Laplace
+    keeps the threshold 1/2. Client-level DP uses at most 6 bins, and DP-SGD the fewer the more noise they get.
+    Otherwise, with `epsilon`, each count gets Laplace
     noise of scale 1 / epsilon before it is sent, which protects the addition or removal of one sample.
 
     `run.predict` and `run.save_model` apply the thresholds and need each sample's group: the frame's sensitive column,
@@ -88,7 +90,7 @@ class FairThresholds(Fairness):
         "parity", description="the fairness criterion: demographic parity, equal opportunity or equalised odds")
     strength: float = Field(1.0, ge=0, le=1, description="0 keeps one threshold for all, 1 closes the gap")
     bins: int = Field(20, ge=2, le=1000,
-                      description="number of histogram bins; fewer mean less communication and less noise")
+                      description="most histogram bins; fewer mean less communication and less noise")
     epsilon: float | None = Field(None, ge=LEAST, le=MOST,
                                   description="epsilon of the histograms alone, if training has no privacy")
 
@@ -152,11 +154,30 @@ class FairThresholds(Fairness):
                           protection=frozenset([Protection.SEPARATE_DP] if self.epsilon else []))
 
     def declare_statistic(self, unit: str) -> Statistic:
-        histogram = self._histogram(unit)
-        return Statistic(histogram.term, per_client=self.scope != "global", estimate=histogram.estimate)
+        return Statistic(self._term, per_client=self.scope != "global", estimate=self._estimate)
 
-    def _histogram(self, unit: str) -> ScoreHistogram:
-        return ScoreHistogram.suiting(unit, self.bins, needs_labels=self.gap != "parity")
+    def _term(self, world: World, sample: Sample) -> Tensor:
+        return self._histogram(world).term(world, sample)
+
+    def _estimate(self, world: World, sums: Sums) -> Tensor:
+        return self._histogram(world).estimate(world, sums)
+
+    def _histogram(self, world: World) -> ScoreHistogram:
+        histogram = ScoreHistogram.suiting(world.privacy_unit, self.bins, needs_labels=self.gap != "parity")
+        if self.name not in world.release_noise or not world.has(Change.BINS_FOLLOW_NOISE):
+            return histogram
+        counts = world.protected_counts.double()
+        samples = float(counts.sum() if self.scope == "global" else counts.mean())
+        return histogram.with_bins_for(samples, world.release_noise[self.name])
+
+    def _hidden_groups(self, world: World) -> list[str] | None:
+        if self.name not in world.release_noise or world.task.at_sites:
+            return None
+        ids = torch.tensor(world.eligible)
+        by_label = sample_sums(Statistic(label_term, once=True), world, torch.zeros(len(ids), 0), ids)
+        counts = (by_label.sum(0, keepdim=True) if self.scope == "global" else by_label).unflatten(1, (-1, 2))
+        is_measured = self._histogram(world).is_measured(counts, world.release_noise[self.name]).any(0)
+        return [name for name, measured in zip(world.data.groups, is_measured.tolist(), strict=True) if not measured]
 
     def _objective(self, world: World) -> Objective | None:
         # A subclass's own steps expect bins of equal width, and `cuts` with one argument.
@@ -214,7 +235,7 @@ class FairThresholds(Fairness):
     def _offsets(self, world: World, cut: Tensor) -> Tensor:
         """The offsets [..., 2] to the class scores, for thresholds from 0 to 1 along the bins."""
         if world.privacy_unit and not self.stays:
-            cut = self._histogram(world.privacy_unit).probability(cut)
+            cut = self._histogram(world).probability(cut)
         elif self._temperature(world) != 1:
             cut = (TEMPERATURE * cut.logit()).sigmoid()
         added = torch.zeros(*cut.shape, 2, dtype=torch.float64)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import math
+from dataclasses import dataclass, replace
 
 import numpy as np
 import torch
@@ -17,6 +18,8 @@ from .statistic import Sample, Sums, in_cell
 from .threshold_objective import Objective, label_weights
 
 CLIENT_BINS = 6   # at most, under client-level DP, where each bin's noise is worth several clients
+FEWEST_BINS = 4   # under DP-SGD; an even number puts an edge at the threshold 1/2
+RARE = 0.02       # the share of the samples that a group's rarer label is taken to have
 SUBDIVISIONS = 8
 MEASURED = 4.0    # standard deviations of noise in a count, from which its rates err by about 12 points
 
@@ -46,6 +49,24 @@ class ScoreHistogram:
             return cls(min(bins, CLIENT_BINS), 1.5, needs_labels, needs_labels)
         return cls(bins, 4.0, by_label=True, needs_labels=needs_labels)
 
+    def with_bins_for(self, samples: float, deviation: float) -> ScoreHistogram:
+        """With so few bins that a rare label of a small group stands out of their summed noise.
+
+        The inner bins keep their width, since most thresholds lie in them; the outer two take in the rest.
+        """
+        affordable = (RARE * samples / (MEASURED * deviation)) ** 2 if deviation else math.inf
+        if affordable >= self.bins:
+            return self
+        bins = min(self.bins, max(2 * math.floor(affordable / 2), FEWEST_BINS))
+        return replace(self, bins=bins, temperature=self.temperature * bins / self.bins)
+
+    def is_measured(self, counts: Tensor, deviation: float) -> Tensor:
+        """Which groups' counts [..., G, 2], by label, stand out of the noise in their bins."""
+        in_label = deviation * self.bins**0.5
+        if self.needs_labels:
+            return counts.amin(-1) > MEASURED * in_label
+        return counts.sum(-1) > MEASURED * in_label * 2**0.5
+
     def term(self, world: World, sample: Sample) -> Tensor:
         good, groups = good_label(world), len(world.data.groups)
         score = ((sample.outputs[good] - sample.outputs[1 - good]) / self.temperature).sigmoid()
@@ -68,10 +89,7 @@ class ScoreHistogram:
     def _without_drowned(self, world: World, counts: Tensor, deviation: float) -> Tensor:
         """Histograms [R, G, 2, bins] without what is mostly noise, which would pull towards a constant prediction."""
         in_label = deviation * self.bins**0.5   # the noise in a group's count of one label, or of one prediction
-        if self.needs_labels:
-            is_measured = counts.sum(-1).amin(-1) > MEASURED * in_label
-        else:
-            is_measured = counts.sum((-2, -1)) > MEASURED * in_label * 2**0.5
+        is_measured = self.is_measured(counts.sum(-1), deviation)
         counts = counts * is_measured[..., None, None]
         pooled, in_pooled = counts.sum((0, 1)), in_label * is_measured.sum().sqrt()
         is_selected = torch.arange(self.bins) >= self.bins / 2

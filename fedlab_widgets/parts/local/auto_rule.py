@@ -53,7 +53,7 @@ def for_adam(settings: dict[str, Any], e: Experiment) -> dict[str, Any]:
 def input_width(e: Experiment) -> float | None:
     """The number of standardised inputs that a unit of the first trained layer sums; None if that is unknown."""
     if backbone := e.net.cached_backbone:
-        return backbone.norm_for(_kind(e)) ** 2  # its features weigh as much as so many standardised ones
+        return backbone.norm_for(kind_of(e)) ** 2  # its features weigh as much as so many standardised ones
     shape = e.task._sizes().shape
     return math.prod(shape) if len(shape) == 1 or shape and e.net._is_dense else None
 
@@ -93,17 +93,17 @@ def _learning_rate(e: Experiment, sizes: Sizes) -> float:
     if e.net.cached_backbone:
         highest = min(RATE * sizes.classes / 2, HIGHEST_RATE)
     # The squared error diverges beyond its limit, whereas the gradient of the cross-entropy is bounded.
-    limit = 0.6 if _kind(e) == "regression" and not sizes.is_scaled else 100
+    limit = 0.6 if kind_of(e) == "regression" and not sizes.is_scaled else 100
     return min(highest, max(limit / (input_width(e) or 1), LOWEST_RATE))
 
 
 def _weight_decay(e: Experiment, sizes: Sizes) -> float:
     """With few samples per feature, a classifier becomes overconfident. The remedy needs features of a known scale."""
-    if _kind(e) != "classification" or not sizes.is_scaled or not e.local._takes_weight_decay:
+    if kind_of(e) != "classification" or not sizes.is_scaled or not e.local._takes_weight_decay:
         return 0.0
     decay = min(features_per_sample(sizes) / 3, HIGHEST_DECAY)
     return decay if decay >= LOWEST_DECAY else 0.0
 
 
-def _kind(e: Experiment) -> str:
+def kind_of(e: Experiment) -> str:
     return getattr(e.task, "kind", "classification")

@@ -15,13 +15,14 @@ from ...core.errors import BadInput
 from ...core.fast.weighted import WeighsClasses
 from ...core.spec.auto import auto_names
 from ..partition.base import nested
-from .auto_rule import ADAM_RATE, CLIENTS, features_per_sample, for_adam, input_width, rounded, tolerable_noise
+from .auto_rule import ADAM_RATE, CLIENTS, features_per_sample, for_adam, input_width, kind_of, rounded, tolerable_noise
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
     from .private_sgd import PrivateSGD
 
 HARMFUL_NOISE = 0.5  # in a weight: predictions are then erratic, whatever the model
+FULL_BATCH_GAIN = 5  # in the learning rate, where the loss has a bounded gradient; the squared error would diverge
 VALID_DECAY = 10.0  # the field's upper limit
 
 
@@ -59,6 +60,16 @@ def with_tolerable_noise(settings: dict[str, Any], private: PrivateSGD, e: Exper
     return settings | {"lr": rounded(lr)}
 
 
+def for_shared_noise(settings: dict[str, Any], private: PrivateSGD, e: Experiment) -> dict[str, Any]:
+    """One step per round on all samples. So few steps need a higher rate than SGD, as far as the noise allows."""
+    settings = settings | {"epochs": 1, "batch": None, "weight_decay": 0.0}
+    highest = settings["lr"] * (1 if kind_of(e) == "regression" else FULL_BATCH_GAIN)
+    automatic = auto_names(private)
+    trial = private.model_copy(update={name: settings[name] for name in automatic & settings.keys()} | {"lr": highest})
+    limit = tolerable_noise(e)
+    return settings | {"lr": rounded(highest * min(limit / (noise_per_weight(trial, e) or limit), 1))}
+
+
 def for_private_adam(sgd_settings: dict[str, Any], private: PrivateSGD, e: Experiment) -> dict[str, Any]:
     """Adam divides each gradient by its size, which is mostly noise. This rate restores the steps of SGD."""
     settings = for_adam(sgd_settings, e)
@@ -90,16 +101,22 @@ def _noise_per_gradient(private: PrivateSGD, e: Experiment) -> float:
     if private.epsilon is not None:
         # If clients are sampled, each needs less noise, but fewer are averaged. The two about cancel.
         multiplier = approximate_multiplier(batch / size, steps, single_release(private.epsilon, private.delta) ** -2)
-    return multiplier * private.clip * _largest_class_weight(e) / batch
+    share = multiplier / math.sqrt(private._noise_shares(e))
+    return share * private.clip * _largest_class_weight(e) / batch
 
 
 def _workload(private: PrivateSGD, e: Experiment) -> _Workload:
     sizes = e.task._sizes(private.protects_persons)
-    clients = _clients(e) or sizes.clients or CLIENTS
+    clients = expected_clients(e)
     size = max(sizes.samples / clients, 1)
     steps_per_epoch = max(size / private.expected_batch + 0.5, 1)  # it is rounded up, by a half on average
     steps_per_round = private.steps or (private.epochs or 1) * steps_per_epoch
     return _Workload(clients, size, steps_per_round, steps_per_round * (private.budget_rounds or e.rounds))
+
+
+def expected_clients(e: Experiment) -> int:
+    """Their number as far as it is known without the data, and else the default."""
+    return _clients(e) or e.task._sizes().clients or CLIENTS
 
 
 def _clients(e: Experiment) -> int | None:

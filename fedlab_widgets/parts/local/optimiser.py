@@ -59,7 +59,7 @@ class Optimiser(Corrected):
         Args:
             epsilon: The target that no client exceeds; 3 by default.
             **privacy: Other arguments of `fl.PrivateSGD`, such as `clip`, `delta`, `unit="person"`,
-                `secret_noise=True`, or `noise_multiplier` instead of `epsilon`.
+                `secret_noise=True`, `shared_by`, or `noise_multiplier` instead of `epsilon`.
 
         Returns:
             The part for an experiment's `local`.

@@ -15,7 +15,10 @@ from .unshared import NOTHING_SENT
 
 if TYPE_CHECKING:
     from ...engine.privacy.privacy_record import PrivacyRecord
+    from ...experiments.experiment import Experiment
     from .private_sgd import PrivateSGD
+
+DISTRIBUTED, SHARED = "distributed DP-SGD", "DP-SGD with shared noise"  # with and without a secure sum
 
 
 def charged_rounds(private: PrivateSGD, record: PrivacyRecord, clients: Iterable[int], round: int) -> list[int]:
@@ -66,7 +69,28 @@ def guarantee_of(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
 
     if record.demands:
         guarantee = replace(guarantee, spent_on=lambda round: account.breakdown(*after(round)))
+    if (shares := private._noise_shares(e)) > 1:
+        unknown = _unknown_noise(e, record.clients, len(clients), shares)
+        guarantee = replace(
+            guarantee,
+            against=lambda round: {
+                who: account.with_less_noise(fraction).epsilon(*after(round)) for who, fraction in unknown.items()
+            },
+        )
     return replace(guarantee, spent=lambda round: account.epsilon(*after(round)))
+
+
+def _unknown_noise(e: Experiment, clients: int, with_samples: int, shares: int) -> dict[str, float]:
+    """For each attacker, the least fraction of the noise's variance that hides another client's samples from it."""
+    known = e.participation(clients)
+    contributors = with_samples if known.exact and known.rate == 1 else shares
+    server = {"the server, which sees only the secure sum": 1.0} if e.encode.sums else {}
+    return {
+        "a reader of the model": 1.0,
+        "another client": min((contributors - 1) / shares, 1.0),
+        **server,
+        "a server that sees each update": 1 / shares,
+    }
 
 
 def _in_words(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
@@ -91,5 +115,12 @@ def _in_words(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
     trust = f"no server is trusted; {public} are public"
     if record.experiment.distribute.pools:
         covers, trust = "the trained model", f"whoever pools the samples is trusted; {public} are public"
+    mechanism = "DP-SGD"
+    if (shares := private._noise_shares(record.experiment)) > 1:
+        is_masked = record.experiment.encode.sums
+        mechanism = DISTRIBUTED if is_masked else SHARED
+        covers = f"the sum of each {sent} over the clients, and so the models"
+        server = "the server follows the protocol" if is_masked else "the server is trusted"
+        trust = f"{server}, and {shares:,} clients of each round add noise and keep it secret; {public} are public"
     is_secret = private.secret_noise or task.at_sites
-    return Guarantee("DP-SGD", unit, private.slot, relation, covers, trust, private.delta, seeded=not is_secret)
+    return Guarantee(mechanism, unit, private.slot, relation, covers, trust, private.delta, seeded=not is_secret)

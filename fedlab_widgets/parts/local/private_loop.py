@@ -74,7 +74,9 @@ class PrivateRound(FlatRound):
         self.noise = upload(private._noise(world, sizes).to(world.dtype), world.device)[:, None]
         self.table = weight_table(world, self.told)
         if self.table is not None:
-            self.noise = self.noise * self.table.amax(1, keepdim=True)
+            largest = self.table.amax(1, keepdim=True)
+            # A smaller share could fall below the grid of a secure sum.
+            self.noise = self.noise * (largest.clamp(min=1) if world.noise_shares > 1 else largest)
         self.classes = private_class_weights(world)
         if self.classes is not None:
             self.noise = self.noise * self.classes.per_sample.max()

@@ -1,3 +1,4 @@
+import math
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Any, ClassVar, Literal, Self
@@ -28,11 +29,19 @@ from ..fairness.base import Fairness, couples_samples, declares_dp_sgd, sends_st
 from ..fairness.releases import accounts_for_statistics, demands_of
 from ..privatise.clipping import NO_NOISE, OUTSIDE
 from ..shared_scenarios import DIGITS
+from . import shared_noise
 from .auto_rule import for_adam
 from .base import POLL
 from .client_batches import ClientLoader
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
-from .noise_level import HARMFUL_NOISE, for_private_adam, noise_per_weight, with_tolerable_noise
+from .noise_level import (
+    HARMFUL_NOISE,
+    expected_clients,
+    for_private_adam,
+    for_shared_noise,
+    noise_per_weight,
+    with_tolerable_noise,
+)
 from .optimiser import Loss, Optimiser
 from .person_loop import PersonRound, WeightedPersonRound
 from .plain_loop import Backward, ClientRound, client_by_client
@@ -63,13 +72,18 @@ class PrivateSGD(Optimiser):
     of an optimiser's settings. An automatic `lr`, and under SGD automatic epochs, bound the noise in each weight.
 
     Neighbouring datasets differ in one sample of one client, and n_k is treated as public. Each client has its own
-    epsilon (see `fl.client_epsilons`), which is larger for smaller clients. Since each sample belongs to one client,
+    epsilon (see `run.privacy_report()`), which is larger for smaller clients. Since each sample belongs to one client,
     the largest epsilon holds for all. Client sampling gives no amplification against the server. A target `epsilon`
     sets each client's noise multiplier for the rounds in which it is sampled; clients of similar size share one.
     The target also covers the statistics of fairness mitigations, whose sample weights multiply the clipped gradients.
 
     With `unit="person"`, persons take the place of samples throughout: n_k and `batch` count the IDs of `split_by_id`,
     and the mean gradient of a person's samples is clipped. A person at m clients has up to m times epsilon and delta.
+
+    With `shared_by=h`, each client takes one step with all its samples and adds 1 / h of the noise's variance, so that
+    the sum over any h clients has all of it. Epsilon and `noise_multiplier` then refer to that sum, and rounds with
+    fewer clients are discarded. The server is trusted, unless `encode=fl.SecureSum()` shows it only the sum. "auto"
+    counts the clients that nearly every round has. It needs plain SGD, the mean and exact updates.
 
     Raises BadInput if the model uses BatchNorm, a sample is used more than once, the partition transforms samples with
     each other's statistics, a correction reads samples, or a fairness method sends undeclared statistics or lets one
@@ -129,6 +143,9 @@ class PrivateSGD(Optimiser):
         "what epsilon protects: one sample, or all samples of an ID; the batch size then counts persons"))
     secret_noise: bool = Field(False, json_schema_extra=OMIT_DEFAULT, description=(
         "draw batches and noise from the operating system instead of the seed; the run cannot be reproduced"))
+    shared_by: int | None = auto_field(None, ge=1, le=1_000_000, title="clients that share the noise",
+                                       json_schema_extra=OMIT_DEFAULT, description=(
+        "each adds a share of the noise, so only a sum over so many is private; if empty, each client adds all of it"))
 
     @property
     def protects_persons(self) -> bool:
@@ -140,10 +157,22 @@ class PrivateSGD(Optimiser):
 
     def _automatic_settings(self, e: Any) -> dict[str, Any]:
         settings = super()._automatic_settings(e)
+        if "shared_by" in auto_names(self):
+            settings["shared_by"] = shared_noise.certain_clients(e, expected_clients(e))
         trains_alone = not (e.distribute.shares_weights or e.distribute.pools or e.local.holds_setting)   # so, no noise
+        if self.shared_by and not trains_alone:
+            return for_shared_noise(settings, self, e)
         if self.rule != "sgd":
             return for_adam(settings, e) if trains_alone else for_private_adam(settings, self, e)
         return settings if trains_alone else with_tolerable_noise(settings, self, e)
+
+    def _noise_shares(self, e: Any) -> int:
+        return self.shared_by if self.shared_by and shared_noise.is_federated(e) else 1
+
+    def stages(self, e):
+        yield from super().stages(e)
+        if self._noise_shares(e) > 1:
+            yield from shared_noise.stages()
 
     def _units(self, world: World, cohort: Cohort) -> Tensor:
         """The number of samples, or of persons, that each of these clients trains on."""
@@ -176,6 +205,12 @@ class PrivateSGD(Optimiser):
         most = torch.full_like(sizes, rounds)
         if planned is not None:
             most = torch.ones_like(sizes).scatter_reduce(0, position, planned[has_samples], "amax")
+        if self.shared_by:   # every share must hide the samples of the client that takes part most often
+            return self._for_target(workloads[:1], most.amax(0, keepdim=True), demands, revision).for_all(workloads)
+        return self._for_target(workloads, most, demands, revision)
+
+    def _for_target(self, workloads: tuple[Workload, ...], most: Tensor, demands: tuple[Demand, ...],
+                    revision: int) -> SampleAccount:
         try:
             return with_target(workloads, tuple(most.tolist()), self.epsilon, self.delta, demands,
                                Change.QUICK_CALIBRATION.applies_to(revision))
@@ -249,6 +284,8 @@ class PrivateSGD(Optimiser):
 
     def misfits(self, e):
         yield from without_noise(self).misfits(e)
+        if self.shared_by:
+            yield from shared_noise.incompatibilities(self, e)
         yield from self._unprotected(() if accounts_for_statistics(self) else e.fairness)   # see `fairness_conflicts`
         if self.protects_persons and e.partition.changes_over_rounds:
             yield Problem(f"local.unit = 'person' needs fixed data, but partition = {e.partition.name} changes them "
@@ -284,7 +321,8 @@ class PrivateSGD(Optimiser):
                            "experiment's optimiser; set them there, with local=")
         multipliers = self.account_in(world).multipliers
         most = max(multipliers.values())   # for an empty client, or a trial on a part of one
-        return torch.tensor([multipliers.get(size, most) * self.clip for size in sizes.tolist()], dtype=torch.float64)
+        clip = self.clip / math.sqrt(world.noise_shares if self.shared_by else 1)
+        return torch.tensor([multipliers.get(size, most) * clip for size in sizes.tolist()], dtype=torch.float64)
 
     def problems_with_data(self, plan):
         if plan.world.min_batch > 1:
@@ -298,13 +336,15 @@ class PrivateSGD(Optimiser):
                           "local.unit")
         if self.protects_persons and (shards.ids is None or plan.experiment.task.has_ids_of_copies):
             yield Problem(*NO_IDS, "local.unit", [{"local.unit": "sample"}])
+        elif self.shared_by:
+            yield from shared_noise.problems_with_data(self, plan)
         first = shards.offsets[shards.rows > 0]
         if len(first.unique()) < len(first):
             yield Problem("local = private_sgd accounts for privacy per client, but with partition = "
                           f"{plan.experiment.partition.name} a sample belongs to several clients",
                           "choose a partition that assigns every sample to one client", "partition")
 
-    own_account = "each client has its own epsilon (client_epsilons); there is no client-level guarantee"
+    own_account = "each client has its own epsilon; there is no client-level guarantee"
 
     def guarantees(self, record: Any) -> Iterator[Guarantee]:
         yield guarantee_of(self, record)
@@ -321,6 +361,8 @@ class PrivateSGD(Optimiser):
                 yield (f"local.epsilon = {self.epsilon:g} is the budget for {self.budget_rounds} rounds, so the "
                        "further rounds spend more than that; for the same budget, start a longer run from the "
                        "original experiment, which has no local.budget_rounds")
+        if self.shared_by:
+            yield from shared_noise.remarks(self, plan)
         few = int(((sizes > 0) & (self.delta * sizes >= 1)).sum())
         if self.noise_multiplier == 0:
             yield f"local.{NO_NOISE} for all"
@@ -381,6 +423,8 @@ class PrivateSGD(Optimiser):
         span = f" over the first {self.budget_rounds:,} rounds" if self.budget_rounds else ""
         noise = (f"a noise multiplier of {self.noise_multiplier:g}" if self.epsilon is None else
                  f"noise calibrated to an epsilon of at most {self.epsilon:g} for every client{span}")
+        if self.shared_by:
+            noise += f", for a sum to which each client added 1/{self.shared_by} of the noise's variance"
         return (f"{count} {unit}{'s' * (count != 1)} of DP-SGD (Abadi et al., 2016) on {batches}, with a learning rate "
                 f"of {self.lr:g}{self._schedule_phrase()}, {gradients} clipped to norm {self.clip:g}, and "
                 f"{noise}" + "".join(f", with {clause}" for clause in without_noise(self)._step_phrases()))

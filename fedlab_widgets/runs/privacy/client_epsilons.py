@@ -108,7 +108,8 @@ def _of_rows(local, account, record, table, unit):
     if NOTHING_SENT in record.caveats:
         noise, spent = 0.0, math.inf
     table = table.assign(q=q, steps=steps, delta=local.delta, epsilon=spent, noise_multiplier=noise)
-    return _signed(table, f"any one {unit} of the client, against the server")
+    attacker = "the server" if local._noise_shares(record.experiment) == 1 else "whoever sees only the sums"
+    return _signed(table, f"any one {unit} of the client, against {attacker}")
 
 
 def _signed(table, whose: str):

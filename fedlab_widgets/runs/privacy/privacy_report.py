@@ -28,6 +28,7 @@ from ...parts.contributions import BUFFER_MESSAGES, declared_messages
 from ...parts.correct.base import Correct
 from ...parts.evaluate.base import TEST
 from ...parts.fairness.releases import releases_of
+from ...parts.local.private_guarantee import SHARED
 from ...parts.privacy_conflicts import privacy_conflicts
 from ...parts.task.preprocessing import data_dependent_steps
 from ..store.lineage import branchings, experiment_in
@@ -266,6 +267,8 @@ def _coverage(m: Message, training: list[Guarantee], void: bool) -> tuple[Covera
     if covering and void:
         return "no", "see the warning"
     for g in covering:
+        if g.mechanism == SHARED:
+            return "partly", f"the server sees it with only a share of the noise; ε covers {g.covers}"
         if g.mechanism != "central DP":
             return "yes", f"{g.mechanism}, per {g.unit}"
     if covering:

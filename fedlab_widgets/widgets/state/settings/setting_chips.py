@@ -15,13 +15,13 @@ from ....core.spec.data_fields import shown
 from ....core.spec.part import Part, Spec, built_in_name, paths_in
 from ....drawing.short_names import elided
 from ....experiments import labels
-from ....experiments.conflicts import BOUNDED_MEAN
 from ....experiments.editing import replace
 from ....experiments.experiment import Experiment, Unchecked
 from ....experiments.labels.setting_texts import setting_text
 from ....experiments.paths import value_at
 from ....experiments.remedies import remedies
 from ....experiments.supplied import hidden_fields
+from ....parts.aggregate.mean import BOUNDED_MEAN
 from ....parts.local.base import Local
 from ...kit import field_texts
 from .main_controls import clients_path, parameter_control, privacy_part
