@@ -23,11 +23,12 @@ from ..experiments.experiment import Experiment
 from ..runs.preparation import ready
 from ..runs.quick_try import cut
 from .audit.canary_clients import central_scores, local_scores, noiseless_coordinates
-from .audit.canary_samples import canary_experiment, sample_scores
+from .audit.canary_samples import canary_experiment, sample_scores, without_any_noise
 from .audit.evidence import Evidence
 
 PRESENT, ABSENT = 700, 10_000  # canaries that are collected at least, if MOST_RUNS runs have as many
 ABSENT_CLIENTS = 70_000  # they need no training, and client sampling hides much of a leak
+PER_SQUARED_SHARE = 200  # absent canaries, so that one share of the noise is ten standard errors of its variance
 LARGEST_CLAIM = 8.0  # for which further absent canaries are collected
 MOST_RUNS = 30
 USUAL_DELTA = 1e-5  # without a mechanism
@@ -70,7 +71,7 @@ class PrivacyAudit:
         lines = (
             f"{self.verdict.capitalize()}: {self.reason}.",
             f"Claimed ε:   {_amount(self.epsilon)} at δ = {self.delta:.2g} per {self.unit}{self.qualification}",
-            f"Lower bound: {math.floor(100 * self.epsilon_lower) / 100:g} (95% confidence, {self.canaries:,} canaries)",
+            f"Lower bound: {_rounded_down(self.epsilon_lower)} (95% confidence, {self.canaries:,} canaries)",
             f"Estimate:    {_amount(self.epsilon_estimate)} (not a bound)",
         )
         return "\n".join(lines)
@@ -86,8 +87,9 @@ def audit_privacy(experiment: Experiment) -> PrivacyAudit:
     that sends a huge update along a coordinate of its own; sampling, clipping, aggregation and noise are the
     experiment's. A mechanism on the clients gets updates of eight coordinates. Under DP-SGD, a canary is a sample or a
     person with a feature of its own, and the experiment's local training fits a linear model on a client of the
-    smallest size (at most 3,000), in every round; the claim is that client's. Your data, model and fairness statistics
-    are not tested.
+    smallest size (at most 3,000), in every round; the claim is that client's. With `shared_by`, so many clients hold
+    the canaries, and the noise of their sum is also measured, which reveals one missing share of about twenty. Your
+    data, model, fairness statistics and the masking of DP-SGD's updates are not tested.
 
     An audit can refute a guarantee, but never prove one. Its bound assumes that the canaries' scores are independent.
 
@@ -118,6 +120,8 @@ def audit_privacy(experiment: Experiment) -> PrivacyAudit:
     epsilon, delta = (claim.epsilon or 0.0, claim.delta or 0.0) if claim else (math.inf, USUAL_DELTA)
     evidence, *others = _collected(plan, scores, epsilon, delta)
     lower, hits, mistakes = max(each.best_attack() for each in (evidence, *others))
+    if plan.world.noise_shares > 1 and epsilon < math.inf:
+        lower = max(lower, evidence.bound_from_noise(_signal(plan.experiment)))
     canaries = len(evidence.present) + len(evidence.absent)
     found = PrivacyAudit(lower, epsilon, delta, canaries, hits + mistakes, hits, stated.qualification if stated else "")
     verdict, reason = _verdict(evidence, lower, epsilon)
@@ -128,9 +132,18 @@ def audit_privacy(experiment: Experiment) -> PrivacyAudit:
     return replace(found, epsilon_estimate=estimate, verdict=verdict, reason=reason, unit=unit)
 
 
+def _signal(canaries: Experiment) -> float:
+    """What a present canary adds to its score."""
+    plan, executor = ready(without_any_noise(canaries), None, "cpu", workers=1)
+    with one_thread(), seeded(canaries.seed, shared=True):
+        return float(sample_scores(plan, executor)[0].mean())
+
+
 def _collected(plan: Plan, scores: Scores, claim: float, delta: float) -> list[Evidence]:
     least = ABSENT if plan.experiment.local.protected_unit else ABSENT_CLIENTS
     needed = max(least, 12 * math.exp(min(claim, LARGEST_CLAIM)))  # to show a false positive rate below e^-claim
+    if (shares := plan.world.noise_shares) > 1:
+        needed = max(needed, PER_SQUARED_SHARE * shares**2)
     present, absent = torch.empty(0), torch.empty(0)
     for run in range(MOST_RUNS):
         seed = seed_of(plan.world.keys("audit", 0, run))
@@ -156,6 +169,10 @@ def _verdict(evidence: Evidence, lower: float, claim: float) -> tuple[Verdict, s
     if evidence.with_noise_divided(4).best_attack().epsilon <= claim:
         return "inconclusive", "the audit is too weak to catch a quarter of the noise; try ε = 3, or more clients"
     return "consistent", "these canaries found no leak, and would have caught a quarter of this noise"
+
+
+def _rounded_down(epsilon: float) -> str:
+    return "∞" if epsilon == math.inf else f"{math.floor(100 * epsilon) / 100:g}"
 
 
 def _amount(epsilon: float) -> str:

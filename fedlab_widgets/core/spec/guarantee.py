@@ -46,8 +46,8 @@ class Guarantee:
 
     Attributes:
         mechanism: "central DP", "local DP", "distributed DP", "DP-SGD", "distributed DP-SGD", "DP-SGD with shared
-            noise", "label DP", "silo-level DP", "secure aggregation",
-            "private thresholds" or "private evaluation"; the name of a custom part.
+            noise", "label DP", "silo-level DP", "secure aggregation", "private thresholds" or "private evaluation";
+            the name of a custom part.
         unit: What is protected: "client", "person", "sample", "user", "label" or "update". Where a task's sample is
             not a record of the data, DP-SGD names it: "window of a text" or "node after propagation".
         slot: The experiment's field that provides the guarantee; filled in when the guarantees are collected.

@@ -344,7 +344,10 @@ class PrivateSGD(Optimiser):
                           f"{plan.experiment.partition.name} a sample belongs to several clients",
                           "choose a partition that assigns every sample to one client", "partition")
 
-    own_account = "each client has its own epsilon; there is no client-level guarantee"
+    @property
+    def own_account(self) -> str:   # type: ignore[override]   # here it depends on a field
+        whose = "the clients share one epsilon" if self.shared_by else "each client has its own epsilon"
+        return f"{whose}; there is no client-level guarantee"
 
     def guarantees(self, record: Any) -> Iterator[Guarantee]:
         yield guarantee_of(self, record)

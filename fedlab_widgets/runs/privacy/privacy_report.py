@@ -5,11 +5,12 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from html import escape
 from typing import TYPE_CHECKING, Literal
 
 from ...compat.revisions import REVISION, Change
+from ...core.errors import BadInput
 from ...core.events import Event, RoundEnded
 from ...core.messages import BUFFERS, UPDATE, Message, Protection
 from ...core.spec.guarantee import GIVEN, SEEDED
@@ -32,6 +33,7 @@ from ...parts.local.private_guarantee import SHARED
 from ...parts.privacy_conflicts import privacy_conflicts
 from ...parts.task.preprocessing import data_dependent_steps
 from ..store.lineage import branchings, experiment_in
+from .client_epsilons import client_epsilons
 from .privacy_guarantees import Guarantee, privacy_guarantees
 from .standing_notes import standing_notes
 
@@ -82,6 +84,7 @@ class PrivacyReport:
     warnings: tuple[str, ...] = ()
     randomness: str = SEEDED
     notes: tuple[str, ...] = ()
+    _run: Run | None = field(default=None, compare=False)
 
     def __getitem__(self, kind: str) -> Disclosure:
         return {entry.kind: entry for entry in self.disclosures}[kind]
@@ -91,6 +94,22 @@ class PrivacyReport:
         import pandas as pd
 
         return pd.DataFrame(map(asdict, self.disclosures)).astype({"bytes": "Int64"})
+
+    def by_client(self) -> pd.DataFrame:
+        """Each evaluation client's own epsilon, under DP-SGD or local DP.
+
+        Returns:
+            One row per client, with its samples, rounds, steps and epsilon, and under DP-SGD its noise multiplier.
+
+        Raises:
+            BadInput: If the report is not of a run with one of these mechanisms.
+
+        Example:
+            >>> run.privacy_report().by_client().epsilon.max()  # doctest: +SKIP
+        """
+        if self._run is None:
+            raise BadInput("the clients' epsilons depend on who took part; use the privacy report of a run")
+        return client_epsilons(self._run)
 
     def __repr__(self) -> str:
         lines = [*(f"Warning: {text}" for text in self.warnings), *self._summary()]
@@ -151,7 +170,10 @@ def privacy_report(source: Experiment | Run, events: Sequence[Event] | None = No
         >>> [(entry.kind, entry.covered) for entry in privacy_report(e).disclosures][:3]
         [('update', 'yes'), ('participation', 'no'), ('sample count', 'no')]
     """
-    e, events = (source, events or ()) if isinstance(source, Experiment) else (source.experiment, source.events)
+    if isinstance(source, Experiment):
+        e, events, run = source, events or (), None
+    else:
+        e, events, run = source.experiment, source.events, source
     guarantees, sent = privacy_guarantees(source, events), _uploaded(e, events)
     warnings = tuple(dict.fromkeys(g.warning for g in guarantees if g.warning)) or tuple(privacy_conflicts(e))
     training = [g for g in guarantees if g.slot in ("privatise", "local")]
@@ -164,12 +186,12 @@ def privacy_report(source: Experiment | Run, events: Sequence[Event] | None = No
     if e.task.at_sites:
         picture = (replace(entry, section="training") for entry in disclosures if entry.kind == "round picture")
         disclosures = (*site_disclosures(e, sent), *_preprocessing(e), *_other_uses(e, sent), *picture)
-        return PrivacyReport(guarantees, disclosures, (*warnings, *notes), randomness, facts)
+        return PrivacyReport(guarantees, disclosures, (*warnings, *notes), randomness, facts, run)
     if points := [point for point in branchings(events) if point.changes]:
         # What a branch disclosed with its earlier settings stays disclosed.
         earlier = privacy_report(experiment_in(points[-1].round, e, events), events[:events.index(points[-1])])
         disclosures = _with_earlier(disclosures, earlier.disclosures, points[-1].round)
-    return PrivacyReport(guarantees, disclosures, tuple(dict.fromkeys((*warnings, *notes))), randomness, facts)
+    return PrivacyReport(guarantees, disclosures, tuple(dict.fromkeys((*warnings, *notes))), randomness, facts, run)
 
 
 def site_disclosures(e: Experiment, sent: Counter[str] | None = None) -> Iterator[Disclosure]:

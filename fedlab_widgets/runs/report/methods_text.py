@@ -173,8 +173,7 @@ def _guarded(run, start):
     wrong = any(guarantee.warning for guarantee in guarantees)
     for guarantee in guarantees:
         if guarantee.epsilon != math.inf and not wrong:
-            yield f"Privacy guarantee: {guarantee}."
-            yield guarantee.conditions
+            yield f"Privacy guarantee: {guarantee.terms}"
     caveats = dict.fromkeys(caveat for guarantee in guarantees for caveat in guarantee.caveats)
     yield from (caveat.without_fix.sentence for caveat in caveats)
     if e.privatise is None:

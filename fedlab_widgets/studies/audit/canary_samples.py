@@ -26,10 +26,14 @@ LOUD = 100.0  # a canary's feature, in clipping norms
 
 
 def canary_experiment(plan: Plan) -> Experiment:
-    """The same local training on one client of canaries, as large as the smallest client, whose epsilon is largest."""
+    """The same local training on one client of canaries, as large as the smallest client, whose epsilon is largest.
+
+    If the noise is shared, the canaries are divided among just as many clients as it counts on.
+    """
     e, counts = plan.experiment, plan.world.protected_counts
     visits = VISITS if e.local.protects_persons else 1
-    units = int(counts[counts > 0].min().clamp(*UNITS))
+    clients = plan.world.noise_shares
+    units = int(counts[counts > 0].min().clamp(*UNITS)) if clients == 1 else max(PRESENT, 2 * clients)
     features = min(FEATURES, VALUES // (units * visits))
     canaries = np.arange(min(units, features // 4, PRESENT))
     size = LOUD * (dict(e.local.optimiser_in_force).get("clip") or 1.0)
@@ -42,8 +46,16 @@ def canary_experiment(plan: Plan) -> Experiment:
     nn.init.zeros_(model.weight)
     # At this rate the predictions stay even, so that every gradient of a canary is clipped.
     local = _with_rate(e.local, 1e-6 / max(size, 1.0) ** 2)
-    fields: dict[str, Any] = {"task": task, "net": nn.Sequential(model), "partition": IID(clients=1), "local": local}
-    return Experiment(rounds=e.rounds, seed=e.seed, evaluate=Evaluation(record_updates=False), **fields)
+    if clients == 1 and dict(local).get("shared_by"):  # a baseline's one client adds all the noise
+        local = local.model_copy(update={"shared_by": 1})
+    fields: dict[str, Any] = {"task": task, "net": nn.Sequential(model), "local": local}
+    evaluation = Evaluation(record_updates=False)
+    return Experiment(partition=IID(clients=clients), rounds=e.rounds, seed=e.seed, evaluate=evaluation, **fields)
+
+
+def without_any_noise(canaries: Experiment) -> Experiment:
+    """A `canary_experiment` that only clips. Its scores are exactly what a canary contributes."""
+    return canaries.changed(local=canaries.local.model_copy(update={"epsilon": None, "noise_multiplier": 0.0}))
 
 
 def sample_scores(plan: Plan, executor: Executor) -> tuple[Tensor, Tensor]:

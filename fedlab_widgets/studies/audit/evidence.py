@@ -7,12 +7,13 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 import numpy as np
-from scipy.stats import beta, kurtosis
+from scipy.stats import beta, chi2, kurtosis
 
 from ...core.accounting.budget import epsilon_of_cost
 
 CONFIDENCE = 0.95
 GAUSSIAN_KURTOSIS = 0.25  # the largest excess of scores that count as Gaussian
+NOISE_ERROR_RATE = 1e-4  # that bound is tight, so at 5% it would contradict one true claim in twenty
 NO_OVERLAP = 50.0  # standard deviations between the two kinds of canary
 
 
@@ -64,6 +65,15 @@ class Evidence:
         hits, mistakes = hits + 1, mistakes + 1
         ratio = (hits / len(self.present)) / (mistakes / len(self.absent)) if hits > 1 else 1.0
         return max(math.log(ratio) - standard_errors * math.sqrt(1 / hits + 1 / mistakes), 0.0)
+
+    def bound_from_noise(self, signal: float) -> float:
+        """A lower bound on epsilon if the noise is Gaussian and a present canary adds exactly `signal` to its score.
+
+        The absent canaries measure the noise to about 1%, which no threshold on the scores does.
+        """
+        squares = float(np.square(self.absent).sum())
+        largest_variance = squares / chi2.ppf(NOISE_ERROR_RATE, len(self.absent))
+        return epsilon_of_cost(signal**2 / largest_variance, self.delta) if squares else math.inf
 
     def with_noise_divided(self, factor: float) -> Evidence:
         """The scores that less noise would give."""

@@ -197,6 +197,15 @@ GLOSSARY: dict[str, Word] = {
         "client or sample. Central DP trusts the server to add the noise; local DP does not.",
         "Central DP at ε = 3 costs little accuracy with thousands of clients, and much with ten.",
         "Compare central and local DP at the same ε."),
+    "protected unit": Word(
+        "The protected unit is what differential privacy hides: one sample, all samples of a person, or all data of a "
+        "client.",
+        "Ten hospitals protect their patients. A million phones protect each client.",
+        "Protect a sample, then a client, and compare the accuracy."),
+    "trust model": Word(
+        "The trust model says who may see updates that lack the full noise: the server, only a secure sum, or nobody.",
+        "With a secure sum, each of ten hospitals adds a tenth of the noise's variance.",
+        "Trust nobody, then a secure sum, and compare the accuracy at ε = 1."),
     "privacy budget ε": Word(
         "ε bounds how much one protected unit, a client or a sample, can change the distribution of what is "
         "released. Smaller is more private.",

@@ -15,11 +15,14 @@ from ....experiments.incompatibilities import misfits
 from ....experiments.methods.swap import METHOD, swap
 from ....experiments.privacy_choice import with_dp_sgd
 from ....parts.local.base import Local
+from .choices import Choice
 from .conflict import Conflict, conflict_of, loss_of, method_conflict, parties, pretraining_conflict
 from .derivation import Choices, Refusal
 from .first_screen import choice_of, waiting_values
 from .main_controls import CONTROLS
+from .menu_changes import changes_for
 from .menu_entries import entry_of
+from .privacy_questions import DP_SGD_LABELS
 from .settings import Settings
 from .trial import USUAL, tried
 from .verdict import awaits_download, is_light, lacks_pretraining
@@ -121,9 +124,11 @@ class Conflicts:
     def _without_method(self, now: Experiment) -> Experiment | None:
         """FedAvg with the DP-SGD that waits, if it is the method's own local training that rules it out."""
         waiting = waiting_values(self._settings)
-        if in_setting(now.local) or waiting.get("privatise") != "private_sgd":
+        if in_setting(now.local) or waiting.get("privatise") not in DP_SGD_LABELS:
             return None
         local = with_dp_sgd(cast(Local, setting_of(now.local, USUAL.local)), epsilon=waiting["epsilon"])
         kept = {"fairness": now.fairness, "aggregate": now.aggregate}
         new = tried(now, {METHOD: USUAL.method, "local": local, "privatise": None} | kept, self._settings.fixed)[0]
+        if new and (sharing := changes_for(Choice("privatise", (waiting["privatise"], None)), new, {})):
+            new = tried(new, sharing, self._settings.fixed)[0]
         return new if new and self._runs(new) else None

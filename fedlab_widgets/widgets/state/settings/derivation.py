@@ -19,6 +19,7 @@ from ....experiments.paths import value_at
 from . import client_roles
 from .choices import Choice
 from .main_controls import controls
+from .privacy_questions import ANSWERS
 from .trial import Changes, slot_of, tried
 
 SETTING_PARTS, SETTING_FIELDS, METHOD_PARTS, FIELDS = "setting parts", "setting fields", "method parts", "fields"
@@ -174,7 +175,7 @@ def _last_stage(choice: Choice) -> int:
 def have_same_entries(one: Experiment, other: Experiment) -> bool:
     """Whether both have the same entries in all menus, and the same ε and share of malicious clients."""
     first, second = (controls(each, None) for each in (one, other))
-    keys = [key for key, control in first.items() if control.kind == "menu"]
+    keys = [key for key, control in first.items() if control.kind == "menu" and key not in ANSWERS]
     return all(first[key].value == second[key].value for key in (*keys, "epsilon", "malicious"))
 
 

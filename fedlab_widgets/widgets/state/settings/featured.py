@@ -13,6 +13,7 @@ from ....experiments.scenarios import Entry, scenario_of
 from ...kit.field_texts import NOT_BY_HAND
 from .main_controls import Control
 from .menu_entries import entry_of
+from .privacy_questions import DP_SGD_LABELS
 from .trial import USUAL
 
 # The menus with scenarios. Where an experiment has several, the first is the most likely subject.
@@ -43,7 +44,8 @@ def plain_line(key: str, value: str) -> str:
         return translate_label(table("methods")["lines"].get(entry.name) or method_description(entry.name))
     if (entry.slot, built_in_name(entry)) in NOT_BY_HAND:   # it stands for an object of the user's
         return ""
-    line = table("parts")["lines"].get(entry.slot, {}).get(built_in_name(entry))
+    name = value if value in DP_SGD_LABELS else built_in_name(entry)
+    line = table("parts")["lines"].get(entry.slot, {}).get(name)
     return translate_label(line or part_description(entry).replace("`", ""))
 
 

@@ -17,10 +17,11 @@ from .client_roles import client_count, with_role
 from .dataset_changes import task_of
 from .derivation import Choices
 from .main_controls import CONTROLS, FILE
+from .privacy_questions import ANSWERS
 from .settings import Settings
 from .side_effects import also_changed
 from .trial import Changes
-from .typed_values import choice_for, epsilon_of, privacy_choice
+from .typed_values import answer_choices, choice_for, epsilon_of, privacy_choice
 from .ways_out import unchecked
 
 EDITED_SLOTS = (*SHARED_SLOTS, "encode")  # in which a choice may displace the method
@@ -44,6 +45,10 @@ def choose(settings: Settings, key: str, value: Any) -> str:
             settings.choose_method(value, is_followed=True)
         elif key == "task":
             choose_dataset(settings, value, is_followed=True)
+        elif key in ANSWERS:
+            settings.last = "privatise"
+            for choice in answer_choices(before, key, value):
+                _make(settings, choice, "privatise")
         else:
             _make(settings, choice_of(settings, key, value), key)
         after, chosen = settings.experiment, settings.choices.experiment
@@ -66,6 +71,8 @@ def choice_of(settings: Settings, key: str, value: Any) -> Choice:
     """The choice for a control's value. Raises BadInput for an invalid number."""
     if key in ("privatise", "epsilon"):
         return privacy_choice(settings.experiment, key, value, settings.held_at("privatise"), partial(_runs, settings))
+    if key in ANSWERS:
+        return answer_choices(settings.experiment, key, value)[0]
     if key in CONTROLS and isinstance(value, str):
         value = settings.supplied(key).get(value, value)
     choice = choice_for(settings.experiment, key, value)

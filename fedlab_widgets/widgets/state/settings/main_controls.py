@@ -19,6 +19,7 @@ from ....parts.schedule.samplers import Fixed, Full, InTurn, Poisson
 from ...kit import field_texts
 from ...kit.field_texts import page
 from ...kit.field_types import Scale, members, scale_of
+from .privacy_questions import ANSWERS, DP_SGD, DP_SGD_LABELS, answers_of
 from .trial import USUAL
 from .user_code import OWN, menu_key
 
@@ -30,13 +31,14 @@ CONTROLS = {"task": ("Dataset", "task"), "clients": ("Clients", "client"),
             "fairness": ("Fairness", "fairness mitigation"), "privatise": ("Privacy", "differential privacy"),
             "epsilon": ("ε", "epsilon"), "attack": ("Attack", "byzantine client"),
             "malicious": ("Malicious", "byzantine client"), "epochs": ("Local epochs", "local epoch"),
-            "encode": ("Compression", "compression")}
+            "encode": ("Compression", "compression"), "protect": ("Protect", "protected unit"),
+            "trust": ("Trust", "trust model")}
 # The controls of the first screen, and those that More reveals.
 ROWS = (("task", "clients", "partition", "parameter", "method", "aggregate", "fairness", "privatise", "epsilon"),
-        ("participation", "rounds", "epochs", "local.lr", "attack", "malicious", "encode", "device"))
+        ("participation", "rounds", "epochs", "local.lr", "attack", "malicious", "encode", "protect", "trust", "device"))
 PART_MENUS = ("aggregate", "fairness", "encode", "privatise", "attack")   # those that can conflict with a method
 # What varying a control varies. Other data would score other samples, and other mechanisms protect other units.
-AXES = {key: key for key in CONTROLS if key not in ("task", "device")} | {"privatise": "epsilon"}
+AXES = {key: key for key in CONTROLS if key not in ("task", "device", *ANSWERS)} | {"privatise": "epsilon"}
 # Privacy mechanisms that are parts of other slots, by their names in the Privacy menu.
 PRIVATE_ELSEWHERE = {"private_sgd": "local", "secure_sum": "encode"}
 RATIO_STOPS = (0.01, 0.02, 0.03, 0.05, 0.1, 0.2, 0.3, 0.5, 1.0, 2.0, 3.0, 5.0, 10.0, 20.0, 50.0, 100.0)
@@ -82,7 +84,7 @@ def controls(e: Experiment, clients: int | None) -> dict[str, Control]:
         "aggregate": _menu("aggregate", e.aggregate),
         "fairness": Control("menu", "+".join(part.name for part in mitigations), "fairness",
                             " + ".join(field_texts.title(part) for part in mitigations) or field_texts.title(None)),
-        "privatise": _menu("privatise", private), "epsilon": _epsilon(private_at, private),
+        **_privacy(e, private_at, private), "epsilon": _epsilon(private_at, private),
         "attack": _menu("attack", e.attack), "epochs": _epochs(_optimiser(e)),
         "encode": _compression(e.encode),
         "malicious": Control("number", _percent(share), "attack.liars", unit="%")} | _built_in_privacy(e, private)
@@ -125,6 +127,19 @@ def _optimiser(e: Experiment) -> Part:
 
 def _menu(path: str, part: Part | None) -> Control:
     return Control("menu", menu_key(part) if part else "", path, field_texts.title(part))
+
+
+def _privacy(e: Experiment, at: str, private: Part | None) -> dict[str, Control]:
+    """The two questions, read-only where they do not apply, and the mechanism under its usual name."""
+    shown = dict.fromkeys(ANSWERS, Control("menu", "", text="–")) | {"privatise": _menu("privatise", private)}
+    answers = answers_of(e)
+    for key, answer in zip(ANSWERS, answers or (), strict=False):
+        if answer in ANSWERS[key]:
+            shown[key] = Control("menu", answer, "privatise", translate(ANSWERS[key][answer]))
+    if answers and at == "local" and private and built_in_name(private):
+        entry = DP_SGD[answers[1]]
+        shown["privatise"] = Control("menu", entry, "privatise", translate(DP_SGD_LABELS[entry]))
+    return shown
 
 
 def _compression(codec: Part) -> Control:

@@ -6,6 +6,7 @@ import math
 from collections.abc import Mapping
 from typing import Any, cast
 
+from ....core.spec.auto import AUTO
 from ....core.spec.part import Part
 from ....core.spec.sharing import in_setting, setting_of
 from ....experiments.experiment import Experiment
@@ -14,6 +15,7 @@ from ....experiments.paths import value_at
 from ....experiments.privacy_choice import budget_of, with_dp_sgd, without_dp_sgd
 from ....experiments.recipes import BOOK
 from ....experiments.remedies import remedies, taken_out
+from ....parts.encode.secure_sum import SecureSum
 from ....parts.local.base import Local
 from ....parts.schedule.samplers import Fixed, InTurn, Poisson
 from ...kit.field_types import begun
@@ -23,6 +25,7 @@ from .dataset_changes import dataset_changes
 from .main_controls import clients_path, controls, privacy_part, sampling
 from .menu_entries import entry_of, place_of
 from .method_changes import is_scenario, kept_guarantee, method_changes
+from .privacy_questions import DP_SGD, DP_SGD_LABELS
 from .shared_numbers import chosen_part, kept_numbers
 from .trial import DATA, USUAL, Changes, beside, tried
 
@@ -94,11 +97,27 @@ def _clients(e: Experiment, count: float) -> Changes | None:
 
 def _privacy(e: Experiment, entry: str, epsilon: float | None, fixed: Mapping[str, Any]) -> Changes:
     shown = controls(e, None)
+    if entry != shown["privatise"].value and entry in DP_SGD_LABELS:
+        return _dp_sgd(e, entry, epsilon, fixed)
     if entry != shown["privatise"].value:
         return _entry(e, "privatise", entry, fixed, epsilon)
     if entry and shown["epsilon"].path and epsilon not in (None, shown["epsilon"].value):
         return {shown["epsilon"].path: epsilon}
     return {}
+
+
+def _dp_sgd(e: Experiment, entry: str, epsilon: float | None, fixed: Mapping[str, Any]) -> Changes:
+    """DP-SGD with own or shared noise. From one to the other, its clipping norm and its other settings stay."""
+    shown = controls(e, None)["privatise"].value
+    sharing: Changes = {"local.shared_by": None if entry == DP_SGD["nobody"] else AUTO}
+    if entry == DP_SGD["secure_sum"]:
+        sharing["encode"] = e.encode if e.encode.sums else SecureSum()
+    elif e.encode.sums and (entry == DP_SGD["server"] or shown == DP_SGD["secure_sum"]):
+        sharing["encode"] = USUAL.encode
+    if shown in DP_SGD_LABELS:
+        return sharing | _privacy(e, shown, epsilon, fixed)
+    changes = _entry(e, "privatise", DP_SGD["nobody"], fixed, epsilon)
+    return changes if entry == DP_SGD["nobody"] else changes | sharing
 
 
 def _entry(
@@ -128,7 +147,8 @@ def _removal(e: Experiment, key: str) -> Changes:
     if key == "privatise":
         at = privacy_part(e)[0]
         plain = without_dp_sgd(e.local) if at == "local" else None
-        return {at: plain or getattr(USUAL, at)}
+        is_masked = controls(e, None)[key].value == DP_SGD["secure_sum"]
+        return {at: plain or getattr(USUAL, at)} | ({"encode": USUAL.encode} if is_masked else {})
     return {key: getattr(USUAL, key)}
 
 

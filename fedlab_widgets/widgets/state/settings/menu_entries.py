@@ -22,6 +22,7 @@ from ...kit import field_texts
 from ...kit.field_types import members
 from .main_controls import CONTROLS, FILE, OFFER, PART_MENUS, PRIVATE_ELSEWHERE, Control, Entry
 from .menu_groups import grouped, tag_of
+from .privacy_questions import ANSWERS, DP_SGD, DP_SGD_LABELS
 from .quick_starts import STARTS
 from .trial import USUAL
 from .user_code import OWN
@@ -35,7 +36,7 @@ Supplied = Callable[[str], Mapping[str, Part]]  # the user's objects for a slot,
 
 def menus(supplied: Supplied, keys: Collection[str] = CONTROLS) -> dict[str, list[Entry]]:
     """The entries of the menus among these controls, apart from the device."""
-    return {key: _menu(key, supplied) for key in ("task", "partition", "method", *PART_MENUS) if key in keys}
+    return {key: _menu(key, supplied) for key in ("task", "partition", "method", *PART_MENUS, *ANSWERS) if key in keys}
 
 
 def _menu(key: str, supplied: Supplied) -> list[Entry]:
@@ -63,15 +64,15 @@ def _menu(key: str, supplied: Supplied) -> list[Entry]:
             ]
             return [none, *mitigations]
         case "privatise":
-            first = _elsewhere("private_sgd", translate("Sample-level privacy"))
-            return [none, first, *_entries(supplied, key), _elsewhere("secure_sum", translate("Other mechanisms"))]
+            group = translate("Sample-level privacy")
+            dp_sgd = [(name, translate(label), group) for name, label in DP_SGD_LABELS.items()]
+            masks = ("secure_sum", field_texts.title(entry_of(key, "secure_sum")), translate("Other mechanisms"))
+            return [none, *dp_sgd, *_entries(supplied, key), masks]
+        case "protect" | "trust":
+            return [(answer, translate(label), "") for answer, label in ANSWERS[key].items()]
         case "attack":
             return [none, *_entries(supplied, key)]
     return [*_entries(supplied, key)]
-
-
-def _elsewhere(name: str, group: str) -> Entry:
-    return name, field_texts.title(catalogue(PRIVATE_ELSEWHERE[name])[name]), group
 
 
 def _entries(supplied: Supplied, slot: str) -> Iterator[Entry]:
@@ -126,6 +127,10 @@ def entry_of(key: str, value: str) -> type[Part] | Recipe | None:
         return catalogue("local").get(value.removeprefix(OWN)) if value.startswith(OWN) else BOOK.get(value)
     if key == "fairness":
         return offered().get(value)
+    if key in ANSWERS:
+        return None
+    if key == "privatise" and value in DP_SGD_LABELS:
+        value = DP_SGD["nobody"]
     return catalogue(PRIVATE_ELSEWHERE.get(value, key) if key == "privatise" else key).get(value)
 
 

@@ -10,6 +10,7 @@ from ....experiments.methods.recipes import defining, is_method
 from ....experiments.methods.swap import separate
 from ...kit import field_texts
 from .main_controls import PART_MENUS, controls, privacy_part, slots_text
+from .privacy_questions import ANSWERS
 from .trial import USUAL, slot_of
 
 
@@ -23,7 +24,7 @@ def also_changed(key: str, before: Experiment, chosen: Experiment, after: Experi
         "epsilon": privacy,
         "malicious": ("attack",),
         "epochs": ("local",),
-        "privatise": privacy,
+        **dict.fromkeys(("privatise", *ANSWERS), privacy),
     }.get(key, (slot_of(key),))
     slots = _beside_method(before, after) if key == "method" else Experiment.model_fields
     changed = [
@@ -35,9 +36,14 @@ def also_changed(key: str, before: Experiment, chosen: Experiment, after: Experi
     ]
     if "local" in changed and written_alike(before.local, after.local):  # only automatic numbers have moved
         changed.remove("local")
+    has_no_codec = all(e.encode.sums or e.encode == USUAL.encode for e in (before, after))
+    if "encode" in changed and "privatise" in own and has_no_codec:  # the secure sum is part of the mechanism
+        changed.remove("encode")
     sentences = []
-    if key == "epsilon" and type(privacy_part(before)[1]) is not type(privacy_part(after)[1]):
-        sentences.append(translate("{choice} is now on.", choice=controls(after, None)["privatise"].text))
+    if key in ("epsilon", *ANSWERS):
+        former, mechanism = (controls(e, None)["privatise"] for e in (before, after))
+        if mechanism.value not in ("", former.value):
+            sentences.append(translate("{choice} is now on.", choice=mechanism.text))
     if changed:
         sentences.append(translate("Also changed: {settings}.", settings=slots_text(after, changed)))
     if "local" not in changed:
