@@ -27,6 +27,7 @@ TOPICS = {"experiments.methods": "Named methods", "experiments": "Experiments", 
           "engine.privacy.privacy_record": "Extension API", "engine": "Executors", "disparity": "Disparity",
           "parts.privatise": "Mechanisms without a run", "contrib.incentives": "Mechanisms without a run",
           "widgets": "Widgets", "core.errors": "Experiments", "": "Extension API"}
+IN_PRIVACY_REPORT = {"client_epsilons", "privacy_guarantees"}   # they keep working, but the manual has one report
 
 
 def is_built_in_part(name: str) -> bool:
@@ -38,7 +39,7 @@ def api_topics() -> dict[str, list[str]]:
     """The public names by topic: general topics first, then one per slot, beginning with its base class."""
     topics: dict[str, list[str]] = {title: [] for title in TOPICS.values()}
     slots = defaultdict(list)
-    for name in sorted(fl.__all__, key=lambda name: (name[0].isupper(), name)):
+    for name in sorted(set(fl.__all__) - IN_PRIVACY_REPORT, key=lambda name: (name[0].isupper(), name)):
         value = getattr(fl, name)
         if inspect.isclass(value) and issubclass(value, Part):
             slots[f"Slot: {value.slot}"].append(name)

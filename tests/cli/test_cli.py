@@ -250,7 +250,7 @@ MISTAKES = {   # words of the command line: what the one sentence holds
     "run --set foo": "--set 'foo' must have the form FIELD=VALUE, as in --set local.lr=0.05",
     "run --set =3": "--set '=3' must have the form FIELD=VALUE",
     "run --set attack.liars=3": "attack.liars cannot be set: attack is None",
-    "run --set privatise=gaussian": "cannot calibrate its noise",
+    "run --set privatise=gaussian --set aggregate.weights=uniform": "cannot calibrate its noise",
     "run --device tpu": "device = 'tpu' is not a valid device; use auto, cpu or cuda:0",
     "run --device meta": "device = 'meta' is not supported; use auto, cpu, cuda:0 or mps",
     "resume missing": "'missing' contains no run: it has no spec.json",

@@ -231,7 +231,7 @@ def test_a_part_named_in_the_same_call_has_its_fields(changes, due):
     ({"net.hidden": ()}, ["net.hidden"]),
     ({"evaluate.every": 0}, ["evaluate.every = 0"]),
     ({"evaluate.readings": ("acuracy",)}, ["evaluate.readings.0", "'accuracy'"]),
-    ({"privatise": "gaussian"}, ["privatise", "aggregate.weights", "aggregate.denominator", "expected"]),
+    ({"privatise": "gaussian", "aggregate.weights": "uniform"}, ["privatise", "aggregate.denominator", "expected"]),
     ({"local": 5}, ["local = 5", "sgd"]),
     ({"": 5}, []), ({".": 5}, []), ({"local.": 5}, []), ({".lr": 5}, []),
 ], ids=str)

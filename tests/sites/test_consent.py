@@ -137,3 +137,11 @@ def test_noisy_counts_become_counts():
         for total in (0, 1, 57):
             counts = nearest_counts(noisy, total)
             assert counts.min() >= 0 and counts.sum() == total and nearest_counts(counts, total).equal(counts)
+
+
+def test_sites_refuse_shared_noise_before_anything_is_sent(direct):
+    sites = direct()
+    sent = len(sites.sent)
+    with pytest.raises(fl.BadInput, match="shared_by"):
+        sites.run(local=fl.SGD().private(shared_by=2))
+    assert len(sites.sent) == sent

@@ -110,8 +110,6 @@ def _step_problems(private: PrivateSGD, e: Experiment) -> Iterator[Problem]:
         found = f"local.momentum = {private.momentum:g}" if private.rule == "sgd" else f"local.rule = {private.rule}"
         fix = "use fl.SGD without momentum, and put momentum or Adam in the slot server"
         yield _problem(f"plain SGD, but {found}", fix, "local", {"local.rule": "sgd", "local.momentum": 0.0})
-    if private.stragglers:
-        yield _problem("every client to take its step", "set local.stragglers to 0", "local", {"local.stragglers": 0.0})
 
 
 def _sum_problems(e: Experiment) -> Iterator[Problem]:

@@ -11,12 +11,13 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.engine.forecast import expected_bytes
 from fedlab_widgets.engine.plan import begin, prepare
+from fedlab_widgets.engine.privacy.release_checks import release_warnings
 from fedlab_widgets.parts.fairness.base import PARTIAL
 from fedlab_widgets.parts.fairness.linear_penalty import linear_penalty, parity_prices
 from fedlab_widgets.parts.fairness.sample_sums import sample_sums
 from fedlab_widgets.parts.local.unshared import NOTHING_SENT
 
-from .private_settings import BOUNDED, PAIRS, ROUNDS, TIMES, experiment, planned
+from .private_settings import BOUNDED, PAIRS, ROUNDS, TIMES, drawn, experiment, planned
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
@@ -293,3 +294,27 @@ def test_the_manuals_table_of_pairs_on_adult(tmp_path):
         assert accuracy["dp-sgd", name] >= 0.82 and gap["dp-sgd", name] <= left
         assert gap["central", name] <= gap["central", ()] / 2
     assert gap["dp-sgd", "reweigh"] <= gap["dp-sgd", ()] * 2 / 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["reweigh", "fair_thresholds", "parity_prices"])
+def test_with_shared_noise_the_total_of_a_statistic_has_the_noise_of_one_client(name):
+    e = experiment("", name, local=fl.SGD().private(epsilon=2, shared_by=6), encode="secure_sum")
+    with drawn() as releases:
+        fl.run(e, progress=False)
+    plan = planned(e)
+    (release,) = plan.world.releases
+    multiplier = e.local.account_in(plan.world).statistics[release.demand]
+    deviations = [float(noise.std()) for _, _, noise in releases]
+    assert deviations == pytest.approx([multiplier] * (ROUNDS if TIMES[name] == "each" else 1), rel=0.08)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("epsilon, acts", [(3, True), (0.05, False)])
+def test_thresholds_with_shared_noise_act_unless_a_warning_came_before_training(epsilon, acts):
+    e = fl.Experiment(task=fl.Adult(), partition=fl.IID(clients=5), fairness=fl.FairThresholds(gap="odds"), rounds=10)
+    e = e.changed(local=e.local.private(epsilon=epsilon, shared_by=5))
+    assert bool(list(release_warnings(planned(e)))) != acts
+    done = fl.run(e, progress=False)
+    before, after = (done.predict(on="test", thresholds=used).predictions for used in (False, True))
+    assert (before != after).any() == acts

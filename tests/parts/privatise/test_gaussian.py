@@ -89,7 +89,7 @@ def test_long_noise_is_said_and_promises_no_failure():
 
 
 def test_what_cannot_be_accounted_is_refused():
-    for wrong in ({"aggregate": fl.Mean()}, {"aggregate": fl.Median()},
+    for wrong in ({"aggregate": fl.Median()},
                   {"aggregate": fl.Mean(weights="uniform")}, {"aggregate": fl.Mean(denominator="expected")}):
         with pytest.raises(fl.BadInput, match="privatise = gaussian cannot calibrate"):
             fl.Experiment(privatise=fl.Gaussian(), **wrong)

@@ -12,6 +12,7 @@ from fedlab_widgets.experiments.methods.recipes import is_method
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.widgets.state.settings.conflicts import Conflicts
 from fedlab_widgets.widgets.state.settings.first_screen import choose, set_role
+from fedlab_widgets.widgets.state.settings.main_controls import controls
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
 from fedlab_widgets.widgets.state.settings.settings import Settings
 
@@ -183,3 +184,36 @@ def test_a_number_that_returns_to_its_automatic_value_is_automatic_again():
     rate = DIGITS.local.lr
     assert chosen(DIGITS, ("local.lr", rate * 2), ("local.lr", rate)).experiment == DIGITS
     assert "local.lr" not in chosen(DIGITS, ("local.lr", rate)).experiment.automatic
+
+
+@pytest.mark.parametrize(
+    "protected, trusted, mechanism",
+    [
+        ("sample", "nobody", "DP-SGD"),
+        ("person", "secure_sum", "distributed DP-SGD"),
+        ("sample", "server", "DP-SGD with shared noise"),
+        ("client", "nobody", "local DP"),
+        ("client", "secure_sum", "distributed DP"),
+        ("client", "server", "central DP"),
+    ],
+)
+def test_two_answers_choose_the_mechanism_in_either_order_and_leave_nothing_behind(protected, trusted, mechanism):
+    x = np.random.default_rng(0).normal(size=(200, 3))
+    start = DIGITS.changed(task=fl.from_arrays(x, x[:, 0] > 0, split_by_id=np.arange(200) // 2))
+    answers = [("protect", protected), ("trust", trusted)]
+    settings, reverse = chosen(start, ("epsilon", 2), *answers), chosen(start, *answers[::-1], ("epsilon", 2))
+    guarantee = fl.privacy_report(settings.experiment).guarantees[0]
+    assert (guarantee.mechanism, guarantee.unit) == (mechanism, protected)
+    assert guarantee.epsilon == pytest.approx(2, rel=0.02)
+    assert reverse.experiment == settings.experiment
+    shown = controls(settings.experiment, None)
+    assert (shown["protect"].value, shown["trust"].value) == (protected, trusted)
+    choose(settings, "protect", "")
+    assert settings.experiment == start
+
+
+def test_another_trust_keeps_the_settings_of_dp_sgd_and_the_shares_follow_the_clients():
+    start = DIGITS.changed(local=fl.SGD().private(epsilon=2, clip=1.5, secret_noise=True))
+    settings = chosen(start, ("trust", "secure_sum"), ("clients", 20), ("participation", 50))
+    local = settings.experiment.local
+    assert (local.shared_by, local.epsilon, local.clip, local.secret_noise) == (10, 2, 1.5, True)

@@ -35,7 +35,7 @@ CONTROLS = {"task": ("Dataset", "task"), "clients": ("Clients", "client"),
             "trust": ("Trust", "trust model")}
 # The controls of the first screen, and those that More reveals.
 ROWS = (("task", "clients", "partition", "parameter", "method", "aggregate", "fairness", "privatise", "epsilon"),
-        ("participation", "rounds", "epochs", "local.lr", "attack", "malicious", "encode", "protect", "trust", "device"))
+        ("participation", "rounds", "epochs", "local.lr", "attack", "malicious", "encode", *ANSWERS, "device"))
 PART_MENUS = ("aggregate", "fairness", "encode", "privatise", "attack")   # those that can conflict with a method
 # What varying a control varies. Other data would score other samples, and other mechanisms protect other units.
 AXES = {key: key for key in CONTROLS if key not in ("task", "device", *ANSWERS)} | {"privatise": "epsilon"}

@@ -1,0 +1,214 @@
+"""Shared noise: the sum over the clients is one Gaussian mechanism, and whatever would break that is refused."""
+
+import math
+
+import numpy as np
+import pytest
+import torch
+from prv_accountant import GaussianMechanism, PRVAccountant
+from torch import nn
+
+import fedlab_widgets as fl
+from fedlab_widgets.core.events import RoundEnded
+from fedlab_widgets.parts.encode.secure_protocol import Session
+from fedlab_widgets.parts.local.private_sgd import PrivateSGD
+
+pytestmark = pytest.mark.filterwarnings("ignore")
+
+SIZES = np.array([8, 20, 60, 160, 12])  # persons at each client
+CLIP, RATE = 0.5, 2.0
+CLIENT = np.arange(len(SIZES)).repeat(SIZES)
+VISITS = 1 + np.arange(SIZES.sum()) % (2 + CLIENT)  # so that persons and samples weight the clients differently
+CLASS_WEIGHTS = nn.CrossEntropyLoss(weight=torch.tensor([1.0, 3.0]))
+
+
+def hospitals(x, unit="sample", loss=None, schedule=None, rounds=1, **privacy):
+    """A linear model that starts at zero, on one row of `x` per person. A row of zeros has no gradient."""
+    ids = np.arange(len(x)).repeat(VISITS if unit == "person" else 1)
+    y = np.arange(len(x)) % 2
+    test = np.ones((2, x.shape[1]), np.float32), y[:2]
+    task = fl.from_arrays(x[ids], y[ids], client=CLIENT[ids], test=test, validation=0, split_by_id=ids, loss=loss)
+    model = nn.Linear(x.shape[1], 2, bias=False)
+    nn.init.zeros_(model.weight)
+    local = fl.SGD(lr=RATE).private(clip=CLIP, unit=unit, **privacy)
+    e = fl.Experiment(task=task, net=model, local=local, schedule=schedule or fl.Lockstep(), rounds=rounds)
+    return e.changed(encode=fl.SecureSum(), seed=4)  # with this seed, a client drops out of the first round
+
+
+def zeros(features):
+    return np.zeros((SIZES.sum(), features), np.float32)
+
+
+def cohorts(run):
+    return [list(event.cohort) for event in run.events if isinstance(event, RoundEnded)]
+
+
+def first_sum(e):
+    """The sum of gradients and noise that the first round applied, and the clients that took part."""
+    run = fl.run(e, progress=False, workers=1)
+    (cohort,) = cohorts(run)
+    (weights,) = run.model().parameters()
+    return weights.detach().double() * SIZES[cohort].sum() / RATE, cohort
+
+
+SETTINGS = {
+    "samples": {},
+    "persons": {"unit": "person"},
+    "class weights": {"loss": CLASS_WEIGHTS},
+    "persons with class weights": {"unit": "person", "loss": CLASS_WEIGHTS},
+    "sampling": {"schedule": fl.Lockstep(sampler=fl.Fixed(m=4))},
+    "dropouts": {"unit": "person", "schedule": fl.Lockstep(dropout=0.3)},
+}
+
+
+def largest_weight(setting):
+    return 3 / 1.5 if "loss" in setting else 1  # divided by the weights' harmonic mean
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("setting", SETTINGS.values(), ids=SETTINGS)
+def test_a_unit_moves_the_sum_by_the_clipping_norm_at_every_client(setting):
+    x = zeros(len(SIZES))
+    x[SIZES.cumsum() - 1, np.arange(len(SIZES))] = 1000  # one extreme unit per client, with a feature of its own
+    total, cohort = first_sum(hospitals(x, shared_by=3, noise_multiplier=0, **setting))
+    expected = torch.zeros(len(SIZES), dtype=torch.float64)
+    expected[cohort] = CLIP * largest_weight(setting)
+    torch.testing.assert_close(total.norm(dim=0), expected, atol=2e-3, rtol=0)
+    assert (len(cohort) < len(SIZES)) == ("schedule" in setting)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("secret_noise", [False, True])
+@pytest.mark.parametrize("setting", SETTINGS.values(), ids=SETTINGS)
+def test_the_sum_has_one_share_of_the_noise_for_each_client(setting, secret_noise):
+    e = hospitals(zeros(10_000), shared_by=3, noise_multiplier=2, secret_noise=secret_noise, **setting)
+    total, cohort = first_sum(e)
+    expected = 2 * CLIP * largest_weight(setting) * math.sqrt(len(cohort) / 3)
+    assert total.std() == pytest.approx(expected, rel=0.04)  # eight standard errors; a share is a tenth or more
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("encode", [fl.SecureSum(), "update"])
+def test_a_sum_of_too_few_updates_is_neither_opened_nor_applied(encode, monkeypatch):
+    e = hospitals(zeros(3), schedule=fl.Lockstep(dropout=0.15), rounds=12, shared_by=5, epsilon=3)
+    opened, unmask = set(), Session.opened
+
+    def spy(session, total, ids):
+        opened.add(len(ids))
+        return unmask(session, total, ids)
+
+    monkeypatch.setattr(Session, "opened", spy)
+    e = e.changed(encode=encode)
+    states = [fl.run(e.changed(**{"local.budget_rounds": 12}, rounds=r), progress=False) for r in (1, 2, 3, 4, 5, 6)]
+    models = [torch.zeros(2, 3), *(next(run.model().parameters()) for run in states)]
+    has_moved = [not torch.equal(before, after) for before, after in zip(models, models[1:], strict=False)]
+    assert has_moved == [len(cohort) == 5 for cohort in cohorts(states[-1])]
+    assert set(has_moved) == {True, False}
+    assert opened == ({5} if e.encode.sums else set())
+
+
+def exact_epsilon(multiplier, rounds):
+    accountant = PRVAccountant([GaussianMechanism(multiplier)], 1e-3, 1e-9, [rounds])
+    return accountant.compute_epsilon(1e-5, [rounds])[1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("sampler, others", [("full", 4), (fl.Fixed(m=4), 3)])
+def test_every_stated_epsilon_is_that_of_an_independent_accountant(sampler, others):
+    e = hospitals(zeros(3), schedule=fl.Lockstep(sampler=sampler), rounds=10, shared_by="auto", epsilon=2)
+    run = fl.run(e, progress=False)
+    report, shares = run.privacy_report(), others + 1
+    (multiplier,) = set(report.by_client().noise_multiplier)
+    rounds = int(np.bincount(np.concatenate(cohorts(run))).max())
+    fractions = [1, others / shares, 1, 1 / shares]
+    expected = [exact_epsilon(multiplier * math.sqrt(fraction), rounds) for fraction in fractions]
+    guarantee = report.guarantees[0]
+    assert list(guarantee.epsilon_against.values()) == pytest.approx(expected, rel=0.01)
+    assert expected[0] - 1e-3 <= guarantee.epsilon <= 2
+    assert guarantee.terms in run.methods_text()
+
+
+@pytest.fixture(scope="module")
+def shared():
+    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10))
+    return e.changed(local=e.local.private(epsilon=3, shared_by=10), encode=fl.SecureSum())
+
+
+def test_without_a_secure_sum_the_updates_are_only_partly_covered(shared):
+    masked, plain = (fl.privacy_report(e) for e in (shared, shared.changed(encode="update")))
+    assert (masked["update"].covered, plain["update"].covered) == ("yes", "partly")
+    assert len(masked.guarantees[0].epsilon_against) == len(plain.guarantees[0].epsilon_against) + 1
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"local.epochs": 2},
+        {"local.steps": 2},
+        {"local.batch": 20},
+        {"local.momentum": 0.9},
+        {"local.rule": "adam"},
+        {"local.correct": fl.Proximal()},
+        {"aggregate": "median"},
+        {"aggregate.weights": "uniform"},
+        {"encode": "top_k"},
+        {"attack": "sign_flip"},
+        {"privatise": "local_noise"},
+        {"method": fl.FedBuff()},
+        {"method": fl.FedPer()},
+        {"method": fl.FairFed()},
+    ],
+    ids=str,
+)
+def test_what_breaks_the_argument_is_refused_and_runs_with_own_noise(shared, changes):
+    unmasked = shared.changed(encode="update", task=fl.Adult(), partition=fl.IID(clients=10))
+    with pytest.raises(fl.BadInput, match="shared_by"):
+        unmasked.changed(**changes)
+    unmasked.changed(**{"local.shared_by": None}).changed(**changes)
+
+
+@pytest.mark.parametrize("changes", [{"local.shared_by": 11}, {"schedule.sampler": fl.Fixed(m=9)}, {"local.lr": 1e-7}])
+def test_too_few_clients_and_a_coarse_grid_are_refused_before_training(shared, changes):
+    with pytest.raises(fl.BadInput, match="shared_by|encode.fraction"):
+        fl.run(shared.changed(**changes))
+
+
+@pytest.mark.slow
+def test_the_centralised_baseline_adds_all_the_noise():
+    e = hospitals(zeros(10_000), shared_by=5, noise_multiplier=2).changed(encode="update", method=fl.Centralised())
+    (weights,) = fl.run(e, progress=False).model().parameters()
+    assert weights.std().item() * SIZES.sum() / RATE == pytest.approx(2 * CLIP, rel=0.04)
+
+
+@pytest.mark.slow
+def test_an_interrupted_run_with_a_server_optimiser_continues_alike(shared):
+    e = shared.changed(method=fl.FedAdam(), rounds=4, **{"local.budget_rounds": 4})
+    whole = fl.run(e, progress=False)
+    resumed = fl.run(e.changed(rounds=2), progress=False).resume(rounds=4, progress=False)
+    assert resumed.history.loss.tolist() == whole.history.loss.tolist()
+    assert resumed.privacy_report().guarantees[0].epsilon == pytest.approx(3, rel=0.01)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("epsilon, least", [(3, 0.9), (1, 0.8)])
+def test_the_defaults_learn_digits(shared, epsilon, least):
+    runs = [fl.run(shared.changed(seed=seed, **{"local.epsilon": epsilon}), progress=False) for seed in (11, 12, 13)]
+    assert np.mean([run.reported["accuracy"] for run in runs]) >= least
+
+
+@pytest.mark.slow
+def test_the_audit_catches_one_missing_share_of_ten(shared, monkeypatch):
+    e, noise = shared.changed(rounds=3), PrivateSGD._noise
+    assert fl.audit_privacy(e).verdict == "consistent"
+
+    def without_first_share(local, world, sizes):
+        return noise(local, world, sizes) * (torch.arange(len(sizes)) > 0)
+
+    monkeypatch.setattr(PrivateSGD, "_noise", without_first_share)
+    assert fl.audit_privacy(e.changed(encode="update")).verdict == "contradicted"
+
+
+def test_central_dp_brings_its_mean():
+    e = fl.Experiment(privatise=fl.Gaussian())
+    assert e.aggregate == fl.Mean(weights="uniform", denominator="expected")
+    assert fl.Experiment().changed(privatise="gaussian") == e
