@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from ..experiments.labels import field_label
+from ..parts.local.private_sgd import PrivateSGD
 from ..parts.local.sgd import SGD
 
 Values = dict[tuple[str, ...], float]  # of one setting, by the combinations in which it is automatic
@@ -22,8 +23,9 @@ def differing_values(cells: Mapping[tuple[str, ...], Mapping[str, float]]) -> di
 
 
 def setting_label(path: str, inline: bool = False) -> str:
-    """The label of an automatic setting, which all optimisers share."""
-    return field_label(SGD, path.rpartition(".")[2], inline)
+    """The label of an automatic setting, which all optimisers share, or only DP-SGD has."""
+    name = path.rpartition(".")[2]
+    return field_label(SGD if name in SGD.model_fields else PrivateSGD, name, inline)
 
 
 def automatic_notes(automatic: Mapping[str, Values], axes: Sequence[str]) -> Iterator[str]:

@@ -89,12 +89,12 @@ class FormState:
 
     def choose_all(self, changes: Changes, at: str) -> str:
         """`choose` of a part that comes with other changes, made at the field `at`."""
+        former = self.experiment.aggregate
         if not self.submit_all(changes, at, waits=False):
-            return ""
+            has_new_mean = at == "privatise" and self.experiment.aggregate != former  # central DP brings its own
+            return _also_set(("aggregate",), dict(self.experiment)) if has_new_mean else ""
         if (found := self.beside(changes)) and not self.submit_all(found[1], at, waits=False):
-            slots, values = found
-            names = (f"{field_texts.label(Experiment, slot)} to {field_texts.brief(values[slot])}" for slot in slots)
-            return f"This also set {listed(names)}."
+            return _also_set(*found)
         self.submit_all(changes, at)
         return ""
 
@@ -119,3 +119,8 @@ class FormState:
     def placed(self, path: str) -> tuple[str, ...]:
         """The fields beneath a path that have a place of their own in the form."""
         return tuple(p[len(path) + 1 :] for paths in SECTIONS.values() for p in paths if p.startswith(path + "."))
+
+
+def _also_set(slots: tuple[str, ...], values: Changes) -> str:
+    names = (f"{field_texts.label(Experiment, slot)} to {field_texts.brief(values[slot])}" for slot in slots)
+    return f"This also set {listed(names)}."

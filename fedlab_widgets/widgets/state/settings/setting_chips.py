@@ -25,6 +25,7 @@ from ....parts.aggregate.mean import BOUNDED_MEAN
 from ....parts.local.base import Local
 from ...kit import field_texts
 from .main_controls import clients_path, parameter_control, privacy_part
+from .privacy_questions import answers_of
 from .trial import USUAL
 
 WIDTH = 48   # characters; the fields of a part that needs more get chips of their own
@@ -114,6 +115,8 @@ class _Comparison:
         if not built_in_name(e.local):   # the Method menu shows the user's class instead of the name
             default = USUAL
             self.menus.add("local")
+        if "secure_sum" in (answers_of(e) or ()):   # the name of the mechanism implies it
+            self.menus.add("encode")
         if e.privatise is not None and e.privatise.central:
             default = default.model_copy(update={"aggregate": USUAL.aggregate.model_copy(update=BOUNDED_MEAN)})
         self.differences = [*self._fields("", e, dict(default))]
