@@ -88,7 +88,7 @@ def audit_privacy(experiment: Experiment) -> PrivacyAudit:
     experiment's. A mechanism on the clients gets updates of eight coordinates. Under DP-SGD, a canary is a sample or a
     person with a feature of its own, and the experiment's local training fits a linear model on a client of the
     smallest size (at most 3,000), in every round; the claim is that client's. With `shared_by`, so many clients hold
-    the canaries, and the noise of their sum is also measured, which reveals one missing share of about twenty. Your
+    the canaries, and the noise of their sum is also measured, which reveals one missing share of ten. Your
     data, model, fairness statistics and the masking of DP-SGD's updates are not tested.
 
     An audit can refute a guarantee, but never prove one. Its bound assumes that the canaries' scores are independent.
@@ -125,6 +125,8 @@ def audit_privacy(experiment: Experiment) -> PrivacyAudit:
     canaries = len(evidence.present) + len(evidence.absent)
     found = PrivacyAudit(lower, epsilon, delta, canaries, hits + mistakes, hits, stated.qualification if stated else "")
     verdict, reason = _verdict(evidence, lower, epsilon)
+    if plan.world.noise_shares > 1 and epsilon < math.inf:
+        reason += "; the bound rests on the noise measured in the sum"
     with one_thread(), seeded(e.seed, shared=True):
         if verdict == "consistent" and (count := noiseless_coordinates(plan)):
             verdict, reason = "inconclusive", f"{count:,} coordinates got no noise, which leaks unless they are dropped"

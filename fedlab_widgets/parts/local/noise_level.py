@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 HARMFUL_NOISE = 0.5  # in a weight: predictions are then erratic, whatever the model
 FULL_BATCH_GAIN = 5  # in the learning rate, where the loss has a bounded gradient; the squared error would diverge
+TWO_CLASS_NOISE = 0.7  # of the tolerable noise: two logits lie close together, as `tolerable_noise` assumes of heads
 VALID_DECAY = 10.0  # the field's upper limit
 
 
@@ -66,7 +67,9 @@ def for_shared_noise(settings: dict[str, Any], private: PrivateSGD, e: Experimen
     highest = settings["lr"] * (1 if kind_of(e) == "regression" else FULL_BATCH_GAIN)
     automatic = auto_names(private)
     trial = private.model_copy(update={name: settings[name] for name in automatic & settings.keys()} | {"lr": highest})
-    limit = tolerable_noise(e)
+    limit = tolerable_noise(e) / e.server._gain
+    if kind_of(e) == "classification" and e.task._sizes().classes == 2 and not e.net.cached_backbone:
+        limit *= TWO_CLASS_NOISE
     return settings | {"lr": rounded(highest * min(limit / (noise_per_weight(trial, e) or limit), 1))}
 
 

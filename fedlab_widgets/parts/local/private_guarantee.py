@@ -119,6 +119,8 @@ def _in_words(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
     if (shares := private._noise_shares(record.experiment)) > 1:
         is_masked = record.experiment.encode.sums
         mechanism = DISTRIBUTED if is_masked else SHARED
+        if private.protects_persons:  # the sum adds a person's gradients at several clients, but not their noise
+            relation = "add or remove all samples of one ID, which must all be at one client"
         covers = f"the sum of each {sent} over the clients, and so the models"
         server = "the server follows the protocol" if is_masked else "the server is trusted"
         trust = f"{server}, and {shares:,} clients of each round add noise and keep it secret; {public} are public"

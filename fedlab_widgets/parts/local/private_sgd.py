@@ -83,7 +83,8 @@ class PrivateSGD(Optimiser):
     With `shared_by=h`, each client takes one step with all its samples and adds 1 / h of the noise's variance, so that
     the sum over any h clients has all of it. Epsilon and `noise_multiplier` then refer to that sum, and rounds with
     fewer clients are discarded. The server is trusted, unless `encode=fl.SecureSum()` shows it only the sum. "auto"
-    counts the clients that nearly every round has. It needs plain SGD, the mean and exact updates.
+    counts the clients that nearly every round has. It needs plain SGD, the mean, exact updates, and each
+    person at one client.
 
     Raises BadInput if the model uses BatchNorm, a sample is used more than once, the partition transforms samples with
     each other's statistics, a correction reads samples, or a fairness method sends undeclared statistics or lets one
@@ -344,10 +345,7 @@ class PrivateSGD(Optimiser):
                           f"{plan.experiment.partition.name} a sample belongs to several clients",
                           "choose a partition that assigns every sample to one client", "partition")
 
-    @property
-    def own_account(self) -> str:   # type: ignore[override]   # here it depends on a field
-        whose = "the clients share one epsilon" if self.shared_by else "each client has its own epsilon"
-        return f"{whose}; there is no client-level guarantee"
+    own_account = "each client has its own epsilon; there is no client-level guarantee"
 
     def guarantees(self, record: Any) -> Iterator[Guarantee]:
         yield guarantee_of(self, record)
@@ -426,7 +424,7 @@ class PrivateSGD(Optimiser):
         span = f" over the first {self.budget_rounds:,} rounds" if self.budget_rounds else ""
         noise = (f"a noise multiplier of {self.noise_multiplier:g}" if self.epsilon is None else
                  f"noise calibrated to an epsilon of at most {self.epsilon:g} for every client{span}")
-        if self.shared_by:
+        if (self.shared_by or 1) > 1:
             noise += f", for a sum to which each client added 1/{self.shared_by} of the noise's variance"
         return (f"{count} {unit}{'s' * (count != 1)} of DP-SGD (Abadi et al., 2016) on {batches}, with a learning rate "
                 f"of {self.lr:g}{self._schedule_phrase()}, {gradients} clipped to norm {self.clip:g}, and "

@@ -49,11 +49,13 @@ def is_federated(e: Experiment) -> bool:
 
 
 def certain_clients(e: Experiment, clients: int) -> int:
-    """How many of so many clients take part in nearly every round: two standard deviations below the mean."""
+    """How many of so many clients take part in at least 19 of 20 rounds."""
     known = e.participation(clients)
-    expected = known.rate * len(known.eligible)
-    margin = 0 if known.exact else 2 * math.sqrt(expected * (1 - known.rate))
-    return max(math.floor(expected - margin + 1e-9), 1)
+    if known.exact:
+        return max(round(known.rate * len(known.eligible)), 1)
+    from scipy.stats import binom  # slow to import
+
+    return max(int(binom.ppf(0.05, len(known.eligible), known.rate)), 1)
 
 
 def stages() -> Iterator[Stage]:
@@ -79,8 +81,9 @@ def _only_with_all_shares(total: Any, ctx: RoundContext) -> Any:
     if not world.lacks_noise(ids):
         return total
     ctx.warn(
-        f"fewer than local.shared_by = {world.noise_shares:,} clients took part, so their sum lacks noise and the "
-        "round is discarded; lower it"
+        f"rounds with fewer than local.shared_by = {world.noise_shares:,} clients are discarded, because their sum "
+        "lacks noise; lower it",
+        mark="rounds discarded",
     )
     return None
 
@@ -114,7 +117,10 @@ def _step_problems(private: PrivateSGD, e: Experiment) -> Iterator[Problem]:
 
 def _sum_problems(e: Experiment) -> Iterator[Problem]:
     """Nothing but the weighted sum of the exact updates may reach the model."""
-    if type(e.aggregate) is not Mean or e.aggregate.weights != "samples":
+    if e.privatise is not None:  # first, since central DP brings another mean
+        need = f"exact updates, but privatise = {e.privatise.name} clips each one"
+        yield _problem(need, "remove it", "privatise", {"privatise": None})
+    elif type(e.aggregate) is not Mean or e.aggregate.weights != "samples":
         need = f"the mean weighted by samples, but aggregate = {e.aggregate!r}"
         yield _problem(need, "use fl.Mean()", "aggregate", {"aggregate": Mean()})
     if type(e.encode) not in (Update, SecureSum):
@@ -125,9 +131,6 @@ def _sum_problems(e: Experiment) -> Iterator[Problem]:
     if not e.schedule.in_step or e.participation(1000).weights is not None:
         need = "synchronous rounds in which the sampler does not reweight clients"
         yield _problem(need, "use fl.Lockstep() with the sampler full, fixed or poisson", "schedule", OWN_NOISE)
-    if e.privatise is not None:
-        need = f"exact updates, but privatise = {e.privatise.name} clips each one"
-        yield _problem(need, "remove it", "privatise", {"privatise": None})
     if e.attack is not None:
         yield _problem("honest clients, since a malicious one can leave out its share", "", "attack", OWN_NOISE)
     for release in releases_of(e):
@@ -139,7 +142,7 @@ def _sum_problems(e: Experiment) -> Iterator[Problem]:
         is_known = stage.place == "probe" or stage.part is e.local or stage.part is e.encode
         keeps_updates = stage.point is Point.COHORT and stage.dp_safe
         if stage.point in BEFORE_THE_SUM and not (is_known or keeps_updates):
-            need = f"exact updates, but {stage.part.slot} = {stage.part.name} has a stage at Point.{stage.point.name}"
+            need = f"exact updates, but {stage.part.slot} = {stage.part.name} reads or changes each one"
             yield _problem(need, "remove it", stage.place, OWN_NOISE)
     if is_custom_class(e.local):
         yield _problem(f"fl.PrivateSGD itself, but local = {e.local.name} is a subclass", "", "local", OWN_NOISE)
@@ -156,11 +159,14 @@ def _problem(need: str, fix: str, paths: str, changes: dict[str, Any]) -> Proble
 
 
 def problems_with_data(private: PrivateSGD, plan: Plan) -> Iterator[Problem]:
-    """Too few clients for the shares, and a secure sum that is too coarse for them."""
+    """A person at several clients, too few clients for the shares, and a secure sum that is too coarse for them."""
     e, world = plan.experiment, plan.world
     if not is_federated(e):
         return
     assert private.shared_by is not None
+    if world.noise_shares > 1 and world.protects_persons and (places := world.shards.persons.most_clients) > 1:
+        need = f"each person at one client, but one is at {places:,}, and so moves the sum {places:,} times as far"
+        yield _problem(need, "give each person one client", "partition", OWN_NOISE)
     known = plan.participation
     most = world.contributors(torch.tensor(known.eligible))
     most = min(most, round(known.sampled)) if known.exact else most
@@ -188,12 +194,21 @@ def _share_in_steps(private: PrivateSGD, plan: Plan, codec: SecureSum) -> float:
 
 
 def remarks(private: PrivateSGD, plan: Plan) -> Iterator[Problem]:
-    """A warning if many rounds will lack a share."""
+    """A warning if many rounds will lack a share, or if "auto" has found nobody to share with."""
     e = plan.experiment
     if not is_federated(e):
         return
     assert private.shared_by is not None
-    if private.shared_by > (certain := certain_clients(e, plan.world.clients)):
+    certain = certain_clients(e, plan.world.clients)
+    if certain == 1 and plan.world.clients > 1:
+        yield Problem(
+            "too many rounds have at most one client, so the clients cannot share the noise: each must add all of it, "
+            "or those rounds are discarded",
+            "let more clients take part in each round, or clear local.shared_by",
+            "local.shared_by schedule",
+            [OWN_NOISE],
+        )
+    elif private.shared_by > certain:
         yield Problem(
             f"fewer than local.shared_by = {private.shared_by:,} clients will often take part; such rounds are "
             "discarded, and still count towards epsilon",

@@ -21,6 +21,10 @@ class Apply(Server):
 
     lr: float = Field(1.0, gt=0, le=100, description="server learning rate")
 
+    @property
+    def _gain(self) -> float:
+        return self.lr
+
     def step(self, world, state, value, memory):
         update = value["update"] if world.sent.width == world.layout.total else world.sent.put(value["update"])
         return large_tensors.add(state.model, update if self.lr == 1 else self.lr * update), memory

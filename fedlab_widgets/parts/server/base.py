@@ -19,6 +19,11 @@ class Server(RoundPart):
     lead = "updated the global model with "
     takes: ClassVar[frozenset[Kind]] = VALUES
 
+    @property
+    def _gain(self) -> float:
+        """How many times an update, and so its noise, enters the model in the long run; 1 if that is unknown."""
+        return 1.0
+
     def init(self, world: World) -> Memory:
         """Create the optimiser's initial state, such as a momentum buffer [D] in `shared`."""
         return Memory()

@@ -27,6 +27,10 @@ class Momentum(Server):
     beta: float = Field(0.9, ge=0, lt=1, description="momentum factor")
     nesterov: bool = Field(False, description="use Nesterov momentum")
 
+    @property
+    def _gain(self) -> float:
+        return self.lr / (1 - self.beta)
+
     def init(self, world):
         return Memory(shared={"u": torch.zeros(world.sent.width, dtype=world.dtype, device=world.device)})
 

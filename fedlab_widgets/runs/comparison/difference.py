@@ -111,6 +111,9 @@ class Difference:
             basis = f"Compared {when}, as means over {self.seeds} paired seeds. These share one test set."
         terms = [f"per {each.unit}, δ = {each.delta or 0:.2g}{each.qualification}" for each in self.guarantees if each]
         privacy = [f"ε is {', and then '.join(dict.fromkeys(terms))}."] if terms else []
+        mechanisms = dict.fromkeys(each.mechanism for each in self.guarantees if each)
+        if len(mechanisms) > 1 and len({each.unit for each in self.guarantees if each}) == 1:
+            privacy.append(f"The mechanism decides who is trusted, and is {', and then '.join(mechanisms)}.")
         return [basis, *privacy, *self.notes]
 
     def _cells(self) -> list[tuple[str, ...]]:

@@ -212,3 +212,29 @@ def test_central_dp_brings_its_mean():
     e = fl.Experiment(privatise=fl.Gaussian())
     assert e.aggregate == fl.Mean(weights="uniform", denominator="expected")
     assert fl.Experiment().changed(privatise="gaussian") == e
+
+
+def test_a_person_at_two_clients_is_refused_since_the_sum_would_move_twice_as_far():
+    x = np.random.default_rng(0).normal(size=(200, 3))
+    rows = np.arange(200)
+    task = fl.from_arrays(x, x[:, 0] > 0, client=rows % 2, split_by_id=rows // 2)
+    e = fl.Experiment(task=task, local=fl.SGD().private(unit="person", shared_by=2), rounds=1)
+    with pytest.raises(fl.BadInput, match="shared_by"):
+        fl.run(e)
+    assert fl.run(e.changed(**{"local.shared_by": None}), progress=False).status == "finished"
+
+
+@pytest.mark.parametrize(
+    "schedule, expected",
+    [(fl.Lockstep(), 10), (fl.Lockstep(sampler=fl.Fixed(m=4)), 4), (fl.Lockstep(dropout=0.2), 6)],
+)
+def test_automatic_shares_count_the_clients_of_nineteen_rounds_in_twenty(shared, schedule, expected):
+    assert shared.changed(**{"local.shared_by": "auto"}).changed(schedule=schedule).local.shared_by == expected
+
+
+def test_the_automatic_values_follow_the_method(shared):
+    e = shared.changed(**{"local.shared_by": "auto", "local.epsilon": 1})
+    for with_momentum in (e.changed(method=fl.FedAvgM()), e.changed(server=fl.Momentum(beta=0.9))):
+        assert with_momentum.local.lr == pytest.approx(e.local.lr / 10)
+    assert e.changed(method=fl.LocalOnly()).local.batch == 32
+    assert e.changed(method=fl.Centralised()).local.shared_by == 1

@@ -133,13 +133,12 @@ def test_a_visit_finds_what_is_off_and_why_and_a_change_discards_it():
 def test_what_a_recipe_knows_how_to_make_fit_can_be_chosen():
     form = Form()
     marks = marks_of(form, "privatise")
-    assert set(marks) == {"gaussian", "adaptive_clip", "correlated_noise", "discrete_gaussian", "row_noise",
-                          "limited_domain"}
+    assert set(marks) == {"discrete_gaussian", "limited_domain"}   # central DP brings its mean
     assert not any(mark["off"] for mark in marks.values())
-    assert marks["gaussian"]["note"] == "also changes Aggregator"
+    assert marks["discrete_gaussian"]["note"] == "also changes Compression"
     control = form.field("privatise").control
-    control.set_state({"index": [value for _, value in control.options].index("gaussian")})
-    assert form.experiment.privatise.name == "gaussian" and form.problem == ""
+    control.set_state({"index": [value for _, value in control.options].index("discrete_gaussian")})
+    assert form.experiment.privatise.name == "discrete_gaussian" and form.problem == ""
 
 
 @pytest.mark.slow
