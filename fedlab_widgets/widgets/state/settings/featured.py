@@ -13,7 +13,7 @@ from ....experiments.scenarios import Entry, scenario_of
 from ...kit.field_texts import NOT_BY_HAND
 from .main_controls import Control
 from .menu_entries import entry_of
-from .privacy_questions import DP_SGD_LABELS
+from .privacy_questions import ANSWERS, DP_SGD_LABELS
 from .trial import USUAL
 
 # The menus with scenarios. Where an experiment has several, the first is the most likely subject.
@@ -37,6 +37,8 @@ def _is_featured(entry: Entry | None) -> bool:
 
 def plain_line(key: str, value: str) -> str:
     """What an entry does, in one line: the plain one of a featured built-in entry, or else its own description."""
+    if key in ANSWERS:
+        return translate_label(table("parts")["lines"][key].get(value, ""))
     entry = entry_of(key, value)
     if entry is None:
         return ""
