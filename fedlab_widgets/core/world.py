@@ -91,12 +91,12 @@ class World:
     original: tuple[Data, Shards] | None = None
     releases: tuple[Release, ...] = ()    # the fairness statistics that are noised or masked
     privacy_unit: str = ""                # what their noise protects: "sample" or "client"
-    release_noise: Mapping[str, float] = field(default_factory=dict)   # under DP-SGD, its deviation in a row, by part
     weighted_passes: Weighted | None = None   # on the plain path: for optimisers that apply class weights
     pooled_panel: Tensor | None = None    # in centralised training: the evaluation clients among those that were pooled
     planned_rounds: Tensor | None = None   # [N]: how often each client is sampled, if its noise depends on that
     protects_persons: bool = False        # whether DP-SGD treats the samples of an ID as one
     noise_shares: int = 1                 # each client adds 1 / so many of the variance of DP-SGD's noise
+    release_noise: Mapping[str, float] = field(default_factory=dict)   # under DP-SGD, by part: see `noise_in_rows`
     asks_for_secrecy: bool = False        # see `has_secret_noise`
     evaluation_paths: dict[str, Any] | None = None   # if only training is plain: the fields of `for_evaluation`
 

@@ -12,6 +12,7 @@ from ..core.user_code.user_objects import implements
 from ..parts.aggregate.mean import Mean
 from ..parts.correct.base import Correct
 from .fairness_conflicts import fairness_conflicts
+from .shared_noise_conflicts import shared_noise_conflicts
 
 if TYPE_CHECKING:
     from .experiment import Experiment
@@ -27,7 +28,10 @@ def misfits(e: Experiment) -> list[Problem]:
         The problems that the parts state themselves, followed by those between slots.
     """
     part_checks = [(path, partial(part.misfits, e)) for path, part in paths_in(e)]
-    return collected([*part_checks, ("", partial(_problems_between_slots, e))])
+    # Shared noise comes first, since the fixes that other parts propose would not suffice for it.
+    return collected(
+        [("", partial(shared_noise_conflicts, e)), *part_checks, ("", partial(_problems_between_slots, e))]
+    )
 
 
 def _problems_between_slots(e: Experiment) -> Iterator[Problem]:

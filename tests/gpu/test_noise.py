@@ -75,3 +75,13 @@ def test_private_statistics_are_those_of_the_cpu(gpu, kind, mechanism, fairness)
         found = toy.run(prepare(e, world_of(e, torch.device(kind, 0))), 2)[0]
         torch.testing.assert_close(found.model.cpu(), expected.model, atol=1e-4, rtol=0)
         torch.testing.assert_close(found.memory["fairness"].shared, expected.memory["fairness"].shared)
+
+
+@pytest.mark.parametrize("kind", ["cuda", "mps"])
+def test_shared_noise_gives_the_cpus_model(gpu, kind):
+    local = fl.SGD().private(epsilon=2, shared_by=6)
+    e = experiment("", ("reweigh", "fair_thresholds"), local=local, encode="secure_sum", rounds=2)
+    expected = toy.run(planned(e), 2)[0]
+    with gpu(kind=kind):
+        found = toy.run(prepare(e, world_of(e, torch.device(kind, 0))), 2)[0]
+        torch.testing.assert_close(found.model.cpu(), expected.model, atol=1e-4, rtol=0)

@@ -155,6 +155,10 @@ class Local(LegacyLocal):
         """Whether no seed reproduces its training, so that a round cannot be recomputed."""
         return self.optimiser_in_force is not self and self.optimiser_in_force.draws_secret_noise
 
+    @property
+    def _asks_to_share_noise(self) -> bool:
+        return False
+
     def _noise_shares(self, e: Any) -> int:
         """The number of clients whose shares make up the noise of its guarantee; 1 if each adds all of it."""
         return 1

@@ -70,11 +70,11 @@ def guarantee_of(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
     if record.demands:
         guarantee = replace(guarantee, spent_on=lambda round: account.breakdown(*after(round)))
     if (shares := private._noise_shares(e)) > 1:
-        unknown = _unknown_noise(e, record.clients, len(clients), shares)
+        fractions = _unknown_noise(e, record.clients, len(clients), shares)
         guarantee = replace(
             guarantee,
             against=lambda round: {
-                who: account.with_less_noise(fraction).epsilon(*after(round)) for who, fraction in unknown.items()
+                who: account.with_less_noise(fraction).epsilon(*after(round)) for who, fraction in fractions.items()
             },
         )
     return replace(guarantee, spent=lambda round: account.epsilon(*after(round)))

@@ -167,6 +167,10 @@ class PrivateSGD(Optimiser):
             return for_adam(settings, e) if trains_alone else for_private_adam(settings, self, e)
         return settings if trains_alone else with_tolerable_noise(settings, self, e)
 
+    @property
+    def _asks_to_share_noise(self) -> bool:
+        return self.shared_by is not None
+
     def _noise_shares(self, e: Any) -> int:
         return self.shared_by if self.shared_by and shared_noise.is_federated(e) else 1
 
@@ -285,8 +289,6 @@ class PrivateSGD(Optimiser):
 
     def misfits(self, e):
         yield from without_noise(self).misfits(e)
-        if self.shared_by:
-            yield from shared_noise.incompatibilities(self, e)
         yield from self._unprotected(() if accounts_for_statistics(self) else e.fairness)   # see `fairness_conflicts`
         if self.protects_persons and e.partition.changes_over_rounds:
             yield Problem(f"local.unit = 'person' needs fixed data, but partition = {e.partition.name} changes them "

@@ -2,8 +2,8 @@
 
 Client k takes one step with all its m_k protected units, and adds 1 / h of the noise's variance. Weighted by m_k, the
 updates of any h clients or more add up to -lr * (all clipped gradients + at least the whole noise). That is one step
-of private gradient descent on their pooled data, so T rounds are one Gaussian mechanism. This file holds what that
-argument needs of the rest of an experiment.
+of private gradient descent on their pooled data, so T rounds are one Gaussian mechanism. The settings that break this
+argument are refused in `experiments/shared_noise_conflicts.py`.
 """
 
 from __future__ import annotations
@@ -15,19 +15,10 @@ from typing import TYPE_CHECKING, Any
 
 import torch
 
-from ...core.accounting.budget import Timing
 from ...core.errors import BadInput
-from ...core.spec.auto import AUTO
 from ...core.spec.problem import Problem
 from ...core.stages import Order, Point, Stage
 from ...core.types import Cohort
-from ...core.user_code.user_objects import is_custom_class
-from ..aggregate.mean import Mean
-from ..contributions import part_stages
-from ..distribute.broadcast import Broadcast
-from ..encode.secure_sum import SecureSum
-from ..encode.update import Update
-from ..fairness.releases import releases_of
 from .private_weights import private_class_weights
 
 if TYPE_CHECKING:
@@ -39,7 +30,6 @@ if TYPE_CHECKING:
 # Rounding a share with a deviation of s steps changes the sum's probabilities by a factor of 1 ± 2 exp(-π² s²) per
 # value, compared with a function of the exact sum. At three steps that is 1 ± 1e-38, which no run adds up to a digit.
 LEAST_STEPS = 3
-BEFORE_THE_SUM = (Point.COHORT, Point.START, Point.UPDATE, Point.SEND, Point.RECEIVE, Point.CONTRIBUTION)
 OWN_NOISE = {"local.shared_by": None}
 
 
@@ -88,67 +78,8 @@ def _only_with_all_shares(total: Any, ctx: RoundContext) -> Any:
     return None
 
 
-def incompatibilities(private: PrivateSGD, e: Experiment) -> Iterator[Problem]:
-    """What breaks the argument, as far as the settings show it."""
-    if e.task.at_sites:
-        yield _problem("a secure sum, which real sites do not have", "", "task", OWN_NOISE)
-    elif is_federated(e):
-        yield from _step_problems(private, e)
-        yield from _sum_problems(e)
-
-
-def _step_problems(private: PrivateSGD, e: Experiment) -> Iterator[Problem]:
-    """A second step would start from weights that hold only one share of the noise."""
-    if e.local is not private or private.corrections:
-        fix = "use FedAvg, or a method that changes only the server"
-        yield _problem("plain steps, which this method does not take", fix, "local", OWN_NOISE)
-    if (work := private.steps or private.epochs) != 1:
-        name = "steps" if private.steps else "epochs"
-        need = f"one step per round, but local.{name} = {work}"
-        yield _problem(need, "set it to 1 and raise rounds", f"local.{name}", {f"local.{name}": 1})
-    if private.batch is not None:
-        need = f"all of a client's samples in each step, but local.batch = {private.batch}"
-        yield _problem(need, "leave the batch size automatic", "local.batch", {"local.batch": AUTO})
-    if private.rule != "sgd" or private.momentum:
-        found = f"local.momentum = {private.momentum:g}" if private.rule == "sgd" else f"local.rule = {private.rule}"
-        fix = "use fl.SGD without momentum, and put momentum or Adam in the slot server"
-        yield _problem(f"plain SGD, but {found}", fix, "local", {"local.rule": "sgd", "local.momentum": 0.0})
-
-
-def _sum_problems(e: Experiment) -> Iterator[Problem]:
-    """Nothing but the weighted sum of the exact updates may reach the model."""
-    if e.privatise is not None:  # first, since central DP brings another mean
-        need = f"exact updates, but privatise = {e.privatise.name} clips each one"
-        yield _problem(need, "remove it", "privatise", {"privatise": None})
-    elif type(e.aggregate) is not Mean or e.aggregate.weights != "samples":
-        need = f"the mean weighted by samples, but aggregate = {e.aggregate!r}"
-        yield _problem(need, "use fl.Mean()", "aggregate", {"aggregate": Mean()})
-    if type(e.encode) not in (Update, SecureSum):
-        need = f"exact updates, but encode = {e.encode.name} changes each one"
-        yield _problem(need, "use fl.SecureSum(), or no compression", "encode", {"encode": SecureSum()})
-    if type(e.distribute) is not Broadcast or e.net.client_nets:
-        yield _problem("all clients to start from one global model", "remove local layers", "distribute net", OWN_NOISE)
-    if not e.schedule.in_step or e.participation(1000).weights is not None:
-        need = "synchronous rounds in which the sampler does not reweight clients"
-        yield _problem(need, "use fl.Lockstep() with the sampler full, fixed or poisson", "schedule", OWN_NOISE)
-    if e.attack is not None:
-        yield _problem("honest clients, since a malicious one can leave out its share", "", "attack", OWN_NOISE)
-    for release in releases_of(e):
-        if release.per_client and release.demand.timing is not Timing.LAST:
-            need = f"all clients to be treated alike, but fairness = {release.part.name} replies to each on its own"
-            yield _problem(need, "choose a mitigation over all clients", "fairness", OWN_NOISE)
-    for stage in part_stages(e):
-        assert stage.part is not None
-        is_known = stage.place == "probe" or stage.part is e.local or stage.part is e.encode
-        keeps_updates = stage.point is Point.COHORT and stage.dp_safe
-        if stage.point in BEFORE_THE_SUM and not (is_known or keeps_updates):
-            need = f"exact updates, but {stage.part.slot} = {stage.part.name} reads or changes each one"
-            yield _problem(need, "remove it", stage.place, OWN_NOISE)
-    if is_custom_class(e.local):
-        yield _problem(f"fl.PrivateSGD itself, but local = {e.local.name} is a subclass", "", "local", OWN_NOISE)
-
-
-def _problem(need: str, fix: str, paths: str, changes: dict[str, Any]) -> Problem:
+def refusal(need: str, fix: str, paths: str, changes: dict[str, Any]) -> Problem:
+    """What shared noise needs, with its fix, and own noise as the other way out."""
     own_noise = "clear local.shared_by, so that each client adds all the noise"
     return Problem(
         f"local.shared_by needs {need}",
@@ -166,31 +97,37 @@ def problems_with_data(private: PrivateSGD, plan: Plan) -> Iterator[Problem]:
     assert private.shared_by is not None
     if world.noise_shares > 1 and world.protects_persons and (places := world.shards.persons.most_clients) > 1:
         need = f"each person at one client, but one is at {places:,}, and so moves the sum {places:,} times as far"
-        yield _problem(need, "give each person one client", "partition", OWN_NOISE)
+        yield refusal(need, "give each person one client", "partition", OWN_NOISE)
     known = plan.participation
     most = world.contributors(torch.tensor(known.eligible))
     most = min(most, round(known.sampled)) if known.exact else most
     if private.shared_by > most:
         text = f"local.shared_by = {private.shared_by:,} exceeds the {most:,} clients with samples in a round"
         yield Problem(text, f"set it to {most:,} or less", "local.shared_by", [{"local.shared_by": most}])
-    elif isinstance(e.encode, SecureSum) and 0 < (steps := _share_in_steps(private, plan, e.encode)) < LEAST_STEPS:
-        fraction = e.encode.point + math.ceil(math.log2(LEAST_STEPS / steps))
+    elif e.encode.sums:
+        yield from _grid_problems(private, plan, e.encode)
+
+
+def _grid_problems(private: PrivateSGD, plan: Plan, secure_sum: Any) -> Iterator[Problem]:
+    steps = _smallest_share(private, plan) * 2**secure_sum.point
+    if 0 < steps < LEAST_STEPS:
+        fraction = secure_sum.point + math.ceil(math.log2(LEAST_STEPS / steps))
         yield Problem(
-            f"with encode.fraction = {e.encode.point}, secure aggregation would round away part of a client's noise",
+            f"with encode.fraction = {secure_sum.point}, secure aggregation would round away part of a client's noise",
             f"set encode.bits to 32 and encode.fraction to {fraction}, or raise the learning rate or its final factor",
             "encode.fraction local.lr",
             [{"encode.bits": 32, "encode.fraction": fraction}],
         )
 
 
-def _share_in_steps(private: PrivateSGD, plan: Plan, codec: SecureSum) -> float:
-    """The smallest deviation of a client's noise as it is transmitted, in steps of the secure sum's grid."""
+def _smallest_share(private: PrivateSGD, plan: Plan) -> float:
+    """The smallest deviation of a client's noise in any round, as the secure sum scales it."""
     world = plan.world
     rates = [private.rate(round, world.rounds) for round in range(1, world.rounds + 1)]
     deviation = float(private._noise(world, world.protected_counts[:1]))
     if weights := private_class_weights(world):
         deviation *= float(weights.per_sample.max())
-    return min(filter(None, rates), default=0) * deviation / world.shards.largest * 2**codec.point
+    return min(filter(None, rates), default=0) * deviation / world.shards.largest
 
 
 def remarks(private: PrivateSGD, plan: Plan) -> Iterator[Problem]:

@@ -18,6 +18,7 @@ from ....experiments.labels import (
     part_paper,
 )
 from ....experiments.paths import slot_path
+from ....parts.encode.secure_sum import SecureSum
 from ...kit import field_texts
 from ...kit.field_types import members
 from .main_controls import CONTROLS, FILE, OFFER, PART_MENUS, PRIVATE_ELSEWHERE, Control, Entry
@@ -66,7 +67,7 @@ def _menu(key: str, supplied: Supplied) -> list[Entry]:
         case "privatise":
             group = translate("Sample-level privacy")
             dp_sgd = [(name, translate(label), group) for name, label in DP_SGD_LABELS.items()]
-            masks = ("secure_sum", field_texts.title(entry_of(key, "secure_sum")), translate("Other mechanisms"))
+            masks = ("secure_sum", field_texts.title(SecureSum), translate("Other mechanisms"))
             return [none, *dp_sgd, *_entries(supplied, key), masks]
         case "protect" | "trust":
             return [(answer, translate(label), "") for answer, label in ANSWERS[key].items()]
