@@ -217,3 +217,15 @@ def test_another_trust_keeps_the_settings_of_dp_sgd_and_the_shares_follow_the_cl
     settings = chosen(start, ("trust", "secure_sum"), ("clients", 20), ("participation", 50))
     local = settings.experiment.local
     assert (local.shared_by, local.epsilon, local.clip, local.secret_noise) == (10, 2, 1.5, True)
+
+
+def test_the_unit_is_the_last_answer_and_a_person_never_waits_as_a_sample():
+    answers = [("protect", answer) for answer in ("person", "", "sample")]
+    settings = Settings(DIGITS)
+    for key, answer in answers:
+        choose(settings, key, answer)
+    assert settings.experiment.local.unit == "sample"
+    settings = chosen(DIGITS, ("method", "fedproto"))
+    with pytest.raises(fl.BadInput):
+        choose(settings, "protect", "person")
+    assert not settings.waiting

@@ -17,11 +17,11 @@ from .client_roles import client_count, with_role
 from .dataset_changes import task_of
 from .derivation import Choices
 from .main_controls import CONTROLS, FILE
-from .privacy_questions import ANSWERS
+from .privacy_questions import ANSWERS, answers_of
 from .settings import Settings
 from .side_effects import also_changed
 from .trial import Changes
-from .typed_values import answer_choices, choice_for, epsilon_of, privacy_choice
+from .typed_values import answer_choice, choice_for, epsilon_of, privacy_choice
 from .ways_out import unchecked
 
 EDITED_SLOTS = (*SHARED_SLOTS, "encode")  # in which a choice may displace the method
@@ -46,9 +46,7 @@ def choose(settings: Settings, key: str, value: Any) -> str:
         elif key == "task":
             choose_dataset(settings, value, is_followed=True)
         elif key in ANSWERS:
-            settings.last = "privatise"
-            for choice in answer_choices(before, key, value):
-                _make(settings, choice, "privatise")
+            _answer(settings, key, value)
         else:
             _make(settings, choice_of(settings, key, value), key)
         after, chosen = settings.experiment, settings.choices.experiment
@@ -72,7 +70,7 @@ def choice_of(settings: Settings, key: str, value: Any) -> Choice:
     if key in ("privatise", "epsilon"):
         return privacy_choice(settings.experiment, key, value, settings.held_at("privatise"), partial(_runs, settings))
     if key in ANSWERS:
-        return answer_choices(settings.experiment, key, value)[0]
+        return answer_choice(settings.experiment, key, value)
     if key in CONTROLS and isinstance(value, str):
         value = settings.supplied(key).get(value, value)
     choice = choice_for(settings.experiment, key, value)
@@ -127,6 +125,18 @@ def _returns_to_automatic(settings: Settings, choice: Choice) -> bool:
         return False
     automatic = settings.tried({path: AUTO})[0]
     return automatic is not None and value_at(automatic, path) == choice.value
+
+
+def _answer(settings: Settings, key: str, answer: Any) -> None:
+    """Choose the mechanism, and then the unit, which is a field of DP-SGD."""
+    settings.last = "privatise"
+    _make(settings, answer_choice(settings.experiment, key, answer), "privatise")
+    if waiting := settings.waiting.get("privatise"):
+        if answer == "person":  # a way out of the conflict would protect only samples
+            settings.cancel("privatise")
+            raise BadInput(waiting[1])
+    elif answer in ("sample", "person") and answer not in (answers_of(settings.experiment) or ()):
+        _make(settings, Choice("local.unit", answer, is_edit=True), "privatise")
 
 
 def _make(settings: Settings, choice: Choice, key: str) -> None:

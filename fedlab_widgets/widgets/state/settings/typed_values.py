@@ -64,21 +64,17 @@ def privacy_choice(
     return next(filter(runs, choices), Choice("privatise", ("gaussian", epsilon)))
 
 
-def answer_choices(e: Experiment, key: str, answer: Any) -> list[Choice]:
-    """The choices for the menu Protect or Trust, which keeps the other answer and ε."""
+def answer_choice(e: Experiment, key: str, answer: Any) -> Choice:
+    """The mechanism for an answer in the menu Protect or Trust, which keeps the other answer and ε."""
     if not isinstance(answer, str) or answer not in ANSWERS[key]:
         raise BadInput(f"{key} = {answer!r:.40} is unknown; use one of {', '.join(map(repr, ANSWERS[key]))}")
     protected, trusted = answers_of(e) or ("", "")
-    was_person = protected == "person"
     if key == "protect":
         protected = answer
         trusted = trusted or ("secure_sum" if e.encode.sums else "")
     else:
         protected, trusted = protected or ("sample" if are_few(client_count(e)) else "client"), answer
-    choices = [Choice("privatise", (entry_for(protected, trusted), target_epsilon(e)))]
-    if protected == "person" and not was_person or protected == "sample" and was_person:
-        choices.append(Choice("local.unit", protected, is_edit=True))
-    return choices
+    return Choice("privatise", (entry_for(protected, trusted), target_epsilon(e)))
 
 
 def epsilon_of(privacy: Privacy) -> float | None:
