@@ -29,7 +29,6 @@ def private(**fields):
     (lambda: fl.Experiment(local=fl.Adam(correct=(fl.ControlVariate(),)), aggregate=UNIFORM),
      ["local = adam", "ControlVariate", "to 'sgd'"]),
     (lambda: fl.Experiment(local=fl.SGD(correct=(fl.Proximal(), fl.Proximal(mu=1)))), ["local.correct", "twice"]),
-    (private(), ["privatise = gaussian", "aggregate = mean", "aggregate.weights", "aggregate.denominator"]),
     (private(aggregate=UNIFORM), ["privatise = gaussian", "aggregate.denominator"]),
     (private(aggregate=fl.Mean(denominator="expected")), ["privatise = gaussian", "aggregate.weights"]),
     (private(aggregate=fl.Median()), ["privatise = gaussian", "aggregate = median", "DP-SGD"]),

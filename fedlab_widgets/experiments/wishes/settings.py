@@ -30,6 +30,7 @@ from ..privacy_choice import are_few, budget_of, with_dp_sgd, without_dp_sgd
 from ..recipes import BOOK
 from ..supplied import hidden_fields, supplied_in
 
+NEEDED = "the other settings need it"
 USUAL = {slot: draft(value) for slot, value in Experiment()}
 # What a new part takes over from the one before it, by its path.
 KEPT = {"partition": ("clients",), "attack": ("liars", "malicious_count")}
@@ -259,6 +260,8 @@ class Settings:
         if self.suit_privacy and (suited := self._with_dp_sgd()):
             self.reasons["local"] = self.reasons["privatise"]
             return suited
+        if self.get("privatise") and not {"name", "aggregate"} & self.reasons.keys():   # central DP brings its mean
+            self.reasons = {f"aggregate.{name}": NEEDED for name in BOUNDED_MEAN} | self.reasons
         try:
             return self._experiment({})
         except BadInput as error:
@@ -270,7 +273,7 @@ class Settings:
         for path in [*needs]:
             fewer = {other: value for other, value in needs.items() if other != path}
             needs = fewer if self._with(fewer) else needs
-        self.reasons |= dict.fromkeys(needs, "the other settings need it")
+        self.reasons |= dict.fromkeys(needs, NEEDED)
         return self._experiment(needs)
 
     def _with_dp_sgd(self) -> Experiment | None:
