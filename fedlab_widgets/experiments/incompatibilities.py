@@ -12,7 +12,6 @@ from ..core.user_code.user_objects import implements
 from ..parts.aggregate.mean import Mean
 from ..parts.correct.base import Correct
 from .fairness_conflicts import fairness_conflicts
-from .shared_noise_conflicts import shared_noise_conflicts
 
 if TYPE_CHECKING:
     from .experiment import Experiment
@@ -30,8 +29,15 @@ def misfits(e: Experiment) -> list[Problem]:
     part_checks = [(path, partial(part.misfits, e)) for path, part in paths_in(e)]
     # Shared noise comes first, since the fixes that other parts propose would not suffice for it.
     return collected(
-        [("", partial(shared_noise_conflicts, e)), *part_checks, ("", partial(_problems_between_slots, e))]
+        [("", partial(_shared_noise_problems, e)), *part_checks, ("", partial(_problems_between_slots, e))]
     )
+
+
+def _shared_noise_problems(e: Experiment) -> Iterator[Problem]:
+    if e.local.optimiser_in_force._asks_to_share_noise:
+        from .shared_noise_conflicts import shared_noise_conflicts  # imports parts that other runs do not need
+
+        yield from shared_noise_conflicts(e)
 
 
 def _problems_between_slots(e: Experiment) -> Iterator[Problem]:

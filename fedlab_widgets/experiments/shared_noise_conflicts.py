@@ -28,8 +28,6 @@ BEFORE_THE_SUM = (Point.COHORT, Point.START, Point.UPDATE, Point.SEND, Point.REC
 def shared_noise_conflicts(e: Experiment) -> Iterator[Problem]:
     """Why the sum of the updates would not be one Gaussian mechanism, as far as the settings show it."""
     private = cast(PrivateSGD, e.local.optimiser_in_force)
-    if not private._asks_to_share_noise:
-        return
     if e.task.at_sites:
         yield refusal("a secure sum, which real sites do not have", "", "task", OWN_NOISE)
     elif is_federated(e):

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, ClassVar, Self
 
-from pydantic import Field, model_validator
-from pydantic_core import PydanticCustomError
+from pydantic import Field, ValidationError, model_validator
+from pydantic_core import InitErrorDetails, PydanticCustomError
 from torch import Tensor
 
 from ....core.data.client_data import Data
@@ -68,8 +68,13 @@ class NamedDataset(Classification):
 
     @model_validator(mode="after")
     def _knows_metrics(self) -> Self:
-        if self.objective is None and self.metrics:
-            _checked(self.kind, None, self.metrics, self.higher_is_better)
+        try:
+            if self.objective is None and self.metrics:
+                _checked(self.kind, None, self.metrics, self.higher_is_better)
+        except PydanticCustomError as error:  # a model's validator names no field by itself
+            worded = PydanticCustomError("worded", "{text}", {"text": error.message().removeprefix("metrics ")})
+            details = InitErrorDetails(type=worded, loc=("metrics",), input=self.metrics)
+            raise ValidationError.from_exception_data(type(self).__name__, [details]) from None
         return self
 
     def _scorer(self, data: Data | None = None) -> Arrays:
