@@ -96,7 +96,7 @@ class World:
     planned_rounds: Tensor | None = None   # [N]: how often each client is sampled, if its noise depends on that
     protects_persons: bool = False        # whether DP-SGD treats the samples of an ID as one
     noise_shares: int = 1                 # each client adds 1 / so many of the variance of DP-SGD's noise
-    release_noise: Mapping[str, float] = field(default_factory=dict)   # under DP-SGD, by part: see `noise_in_rows`
+    release_noise: Mapping[str, float] = field(default_factory=dict)   # under DP-SGD, by part: see `final_deviations`
     asks_for_secrecy: bool = False        # see `has_secret_noise`
     evaluation_paths: dict[str, Any] | None = None   # if only training is plain: the fields of `for_evaluation`
 

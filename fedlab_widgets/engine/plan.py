@@ -299,9 +299,9 @@ def prepare(experiment: Experiment, world: World, stored: bool = False) -> Plan:
     refuse(_problems_with_kinds(e, space, meant))
     ledger = ledger_of(e, N)
     if world.privacy_unit == "sample" and world.releases:
-        from ..parts.private_release import noise_in_rows  # imports parts that other runs do not need
+        from ..parts.private_release import final_deviations  # imports parts that other runs do not need
 
-        world = replace(world, release_noise=noise_in_rows(e.local, world))
+        world = replace(world, release_noise=final_deviations(e.local, world))
     world, panel = _with_pooled_panel(e, world), _panel(e, world, N)
     if world.data.client_columns:   # all clients have the same samples, which must be counted once
         panel = torch.zeros(1, dtype=torch.int64)

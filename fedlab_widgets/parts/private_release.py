@@ -82,7 +82,7 @@ def deviation_at_clients(release: Release, local: Any, world: World) -> float:
     return whole if release.per_client else whole / math.sqrt(world.noise_shares)
 
 
-def noise_in_rows(local: Any, world: World) -> dict[str, float]:
+def final_deviations(local: Any, world: World) -> dict[str, float]:
     """Under DP-SGD, by part: the deviation of each value that it gets after the last round."""
     return {release.part.name: deviation_at_clients(release, local, world)
             * math.sqrt(1 if release.per_client else len(world.eligible))
