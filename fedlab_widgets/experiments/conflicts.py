@@ -14,7 +14,7 @@ from ..parts.privatise.local_noise import LocalNoise
 from .editing import edit, replace
 from .experiment import Experiment, Unchecked
 from .labels import part_label
-from .privacy_choice import are_few, budget_of, with_dp_sgd, without_dp_sgd
+from .privacy_choice import are_few, budget_of, with_dp_sgd, with_own_noise, without_dp_sgd
 
 # The slots that can give way. The data, their partition and the model are never offered up.
 SLOTS = ("aggregate", "fairness", "local", "encode", "schedule", "distribute", "personalise", "server", "network",
@@ -66,7 +66,7 @@ def resolutions(experiment: Experiment, changes: Mapping[str, Any]) -> list[Reso
     for mechanism, slots in _other_mechanisms(wanted):
         if new := _fitted(experiment, slots):
             others = _names([party.part for party in parties if not party.part.protected_unit])
-            label = translate("Keep {kept}, use {new}", kept=others, new=_names([mechanism]))
+            label = translate("Keep {kept}, use {new}", kept=others, new=mechanism)
             return [Resolution(label, new), *found] if others else found
     return found
 
@@ -134,26 +134,31 @@ def _keeping(experiment: Experiment, slots: dict[str, Any],
     return [(others, best)]
 
 
-def _other_mechanisms(slots: dict[str, Any]) -> Iterator[tuple[Part, dict[str, Any]]]:
-    """Each mechanism that could take over the privacy budget, with the slots that result; the nearest first."""
+def _other_mechanisms(slots: dict[str, Any]) -> Iterator[tuple[str, dict[str, Any]]]:
+    """The name of each mechanism that could take over the budget, with the slots that result; the nearest first."""
     old = slots["privatise"]
     if old is None:
+        if local := with_own_noise(slots["local"]):
+            name = translate("DP-SGD without shared noise")
+            yield name, slots | {"local": local}
+            yield name, slots | {"local": local, "encode": _default("encode")}   # a secure sum rules out much
         if plain := without_dp_sgd(slots["local"]):
             central = Gaussian(**budget_of(slots["local"].optimiser_in_force))
-            yield central, slots | {"local": plain, "privatise": central}
+            yield _names([central]), slots | {"local": plain, "privatise": central}
         return
     shared = {name: value for name, value in old if name in Gaussian.model_fields and value is not None}
     if old.noise_added_by == "server" and not are_few(dict(slots["partition"]).get("clients")):
         central = Gaussian(**shared)
-        yield central, slots | {"privatise": central}
+        yield _names([central]), slots | {"privatise": central}
     if local := with_dp_sgd(slots["local"], **budget_of(old)):
         private = slots | {"local": local, "privatise": None}
-        yield local.optimiser_in_force, private
+        name = _names([local.optimiser_in_force])
+        yield name, private
         # Distributed DP has brought secure aggregation, which rules out most aggregators.
-        yield local.optimiser_in_force, private | {slot: _default(slot) for slot in _needs(old)}
+        yield name, private | {slot: _default(slot) for slot in _needs(old)}
     if old.central:   # it fits any aggregator and optimiser, but seldom learns
         at_clients = LocalNoise(**shared)
-        yield at_clients, slots | {"privatise": at_clients}
+        yield _names([at_clients]), slots | {"privatise": at_clients}
 
 
 def _needs(mechanism: Part | None) -> dict[str, Any]:

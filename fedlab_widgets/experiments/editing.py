@@ -120,7 +120,7 @@ def _outdated(e: Experiment, changes: Changes) -> set[str]:
     edited = {path.partition(".")[0] for path in changes}
     slots = {slot for slot, inputs in FOLLOWS.items() if inputs & edited}
     moves_shares = "schedule" in edited and "local.shared_by" in e.automatic
-    moves_shared_rate = "server" in edited and e.local._noise_shares(e) > 1
+    moves_shared_rate = bool(edited & {"server", "schedule"}) and e.local._noise_shares(e) > 1
     if moves_shares or moves_shared_rate:
         return slots | {"local"}
     asks_for_auto = any(isinstance(value, str) and value == AUTO for value in changes.values())

@@ -37,6 +37,14 @@ def without_dp_sgd(local: Local) -> Local | None:
     return _with_optimiser(local, without_noise(optimiser)) if type(optimiser) is PrivateSGD else None
 
 
+def with_own_noise(local: Local) -> Local | None:
+    """The same local training with all the noise at each client; None unless the clients share it."""
+    optimiser = local.optimiser_in_force
+    if not optimiser._asks_to_share_noise:
+        return None
+    return _with_optimiser(local, optimiser.model_copy(update={"shared_by": None}))
+
+
 def private_call(local: Local) -> str:
     """DP-SGD as one would write it with `private`; "" for any other local training.
 

@@ -29,7 +29,7 @@ def shared_noise_conflicts(e: Experiment) -> Iterator[Problem]:
     """Why the sum of the updates would not be one Gaussian mechanism, as far as the settings show it."""
     private = cast(PrivateSGD, e.local.optimiser_in_force)
     if e.task.at_sites:
-        yield refusal("a secure sum, which real sites do not have", "", "task", OWN_NOISE)
+        yield refusal("a secure sum, which real sites do not have", "", "task")
     elif is_federated(e):
         yield from _step_problems(private, e)
         yield from _sum_problems(e)
@@ -39,7 +39,7 @@ def _step_problems(private: PrivateSGD, e: Experiment) -> Iterator[Problem]:
     """A second step would start from weights that hold only one share of the noise."""
     if e.local is not private or private.corrections:
         fix = "use FedAvg, or a method that changes only the server"
-        yield refusal("plain steps, which this method does not take", fix, "local", OWN_NOISE)
+        yield refusal("plain steps, which this method does not take", fix, "local")
     if (work := private.steps or private.epochs) != 1:
         name = "steps" if private.steps else "epochs"
         need = f"one step per round, but local.{name} = {work}"
@@ -54,33 +54,37 @@ def _step_problems(private: PrivateSGD, e: Experiment) -> Iterator[Problem]:
 
 
 def _sum_problems(e: Experiment) -> Iterator[Problem]:
-    """Nothing but the weighted sum of the exact updates may reach the model."""
+    """Nothing but the weighted sum of the exact updates may reach the model.
+
+    The classes are matched exactly, since a subclass would inherit any promise that its own code can break.
+    """
     if e.privatise is not None:  # first, since central DP brings another mean
         need = f"exact updates, but privatise = {e.privatise.name} clips each one"
         yield refusal(need, "remove it", "privatise", {"privatise": None})
     elif type(e.aggregate) is not Mean or e.aggregate.weights != "samples":
         need = f"the mean weighted by samples, but aggregate = {e.aggregate!r}"
-        yield refusal(need, "use fl.Mean()", "aggregate", {"aggregate": Mean()})
+        unmasked = [OWN_NOISE | {"encode": Update()}] if e.encode.sums else []  # the aggregator may need each update
+        yield refusal(need, "use fl.Mean()", "aggregate", {"aggregate": Mean()}, *unmasked)
     if type(e.encode) not in (Update, SecureSum):
         need = f"exact updates, but encode = {e.encode.name} changes each one"
         yield refusal(need, "use fl.SecureSum(), or no compression", "encode", {"encode": SecureSum()})
     if type(e.distribute) is not Broadcast or e.net.client_nets:
-        yield refusal("all clients to start from one global model", "remove local layers", "distribute net", OWN_NOISE)
+        yield refusal("all clients to start from one global model", "remove local layers", "distribute net")
     if not e.schedule.in_step or e.participation(1000).weights is not None:
         need = "synchronous rounds in which the sampler does not reweight clients"
-        yield refusal(need, "use fl.Lockstep() with the sampler full, fixed or poisson", "schedule", OWN_NOISE)
+        yield refusal(need, "use fl.Lockstep() with the sampler full, fixed or poisson", "schedule")
     if e.attack is not None:
-        yield refusal("honest clients, since a malicious one can leave out its share", "", "attack", OWN_NOISE)
+        yield refusal("honest clients, since a malicious one can leave out its share", "", "attack")
     for release in releases_of(e):
         if release.per_client and release.demand.timing is not Timing.LAST:
             need = f"all clients to be treated alike, but fairness = {release.part.name} replies to each on its own"
-            yield refusal(need, "choose a mitigation over all clients", "fairness", OWN_NOISE)
+            yield refusal(need, "choose a mitigation over all clients", "fairness")
     for stage in part_stages(e):
         assert stage.part is not None
         is_known = stage.place == "probe" or stage.part is e.local or stage.part is e.encode
         keeps_updates = stage.point is Point.COHORT and stage.dp_safe
         if stage.point in BEFORE_THE_SUM and not (is_known or keeps_updates):
             need = f"exact updates, but {stage.part.slot} = {stage.part.name} reads or changes each one"
-            yield refusal(need, "remove it", stage.place, OWN_NOISE)
+            yield refusal(need, "remove it", stage.place)
     if is_custom_class(e.local):
-        yield refusal(f"fl.PrivateSGD itself, but local = {e.local.name} is a subclass", "", "local", OWN_NOISE)
+        yield refusal(f"fl.PrivateSGD itself, but local = {e.local.name} is a subclass", "", "local")

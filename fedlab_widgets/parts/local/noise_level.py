@@ -28,7 +28,7 @@ VALID_DECAY = 10.0  # the field's upper limit
 
 
 class _Workload(NamedTuple):
-    """The number of clients, and the average one's samples and steps."""
+    """The number of clients that train, and the average one's samples and steps."""
 
     clients: int
     size: float
@@ -67,10 +67,16 @@ def for_shared_noise(settings: dict[str, Any], private: PrivateSGD, e: Experimen
     highest = settings["lr"] * (1 if kind_of(e) == "regression" else FULL_BATCH_GAIN)
     automatic = auto_names(private)
     trial = private.model_copy(update={name: settings[name] for name in automatic & settings.keys()} | {"lr": highest})
+    limit = tolerable_shared_noise(e)
+    return settings | {"lr": rounded(highest * min(limit / (noise_per_weight(trial, e) or limit), 1))}
+
+
+def tolerable_shared_noise(e: Experiment) -> float:
+    """The noise that the clients may add to each weight, before the server's optimiser amplifies it."""
     limit = tolerable_noise(e) / e.server._gain
     if kind_of(e) == "classification" and e.task._sizes().classes == 2 and not e.net.cached_backbone:
-        limit *= TWO_CLASS_NOISE
-    return settings | {"lr": rounded(highest * min(limit / (noise_per_weight(trial, e) or limit), 1))}
+        return limit * TWO_CLASS_NOISE
+    return limit
 
 
 def for_private_adam(sgd_settings: dict[str, Any], private: PrivateSGD, e: Experiment) -> dict[str, Any]:
@@ -112,6 +118,8 @@ def _workload(private: PrivateSGD, e: Experiment) -> _Workload:
     sizes = e.task._sizes(private.protects_persons)
     clients = expected_clients(e)
     size = max(sizes.samples / clients, 1)
+    if private._noise_shares(e) > 1:
+        clients = len(e.participation(clients).eligible)
     steps_per_epoch = max(size / private.expected_batch + 0.5, 1)  # it is rounded up, by a half on average
     steps_per_round = private.steps or (private.epochs or 1) * steps_per_epoch
     return _Workload(clients, size, steps_per_round, steps_per_round * (private.budget_rounds or e.rounds))

@@ -13,12 +13,16 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
 import torch
 
 from ...core.errors import BadInput
+from ...core.spec.auto import auto_names
 from ...core.spec.problem import Problem
 from ...core.stages import Order, Point, Stage
 from ...core.types import Cohort
+from .auto_rule import rounded
+from .noise_level import tolerable_shared_noise
 from .private_weights import private_class_weights
 
 if TYPE_CHECKING:
@@ -30,6 +34,8 @@ if TYPE_CHECKING:
 # Rounding a share with a deviation of s steps changes the sum's probabilities by a factor of 1 ± 2 exp(-π² s²) per
 # value, compared with a function of the exact sum. At three steps that is 1 ± 1e-38, which no run adds up to a digit.
 LEAST_STEPS = 3
+TRIAL_COHORTS = 200
+TOLERATED_EXCESS = 2  # of the noise over its limit, which is itself only a rule of thumb
 OWN_NOISE = {"local.shared_by": None}
 
 
@@ -78,14 +84,14 @@ def _only_with_all_shares(total: Any, ctx: RoundContext) -> Any:
     return None
 
 
-def refusal(need: str, fix: str, paths: str, changes: dict[str, Any]) -> Problem:
+def refusal(need: str, fix: str, paths: str, *changes: dict[str, Any]) -> Problem:
     """What shared noise needs, with its fix, and own noise as the other way out."""
     own_noise = "clear local.shared_by, so that each client adds all the noise"
     return Problem(
         f"local.shared_by needs {need}",
         f"{fix}, or {own_noise}" if fix else own_noise,
         f"{paths} local.shared_by",
-        [changes] if changes == OWN_NOISE else [changes, OWN_NOISE],
+        [*changes, OWN_NOISE],
     )
 
 
@@ -97,7 +103,7 @@ def problems_with_data(private: PrivateSGD, plan: Plan) -> Iterator[Problem]:
     assert private.shared_by is not None
     if world.noise_shares > 1 and world.protects_persons and (places := world.shards.persons.most_clients) > 1:
         need = f"each person at one client, but one is at {places:,}, and so moves the sum {places:,} times as far"
-        yield refusal(need, "give each person one client", "partition", OWN_NOISE)
+        yield refusal(need, "give each person one client", "partition")
     known = plan.participation
     most = world.contributors(torch.tensor(known.eligible))
     most = min(most, round(known.sampled)) if known.exact else most
@@ -122,16 +128,48 @@ def _grid_problems(private: PrivateSGD, plan: Plan, secure_sum: Any) -> Iterator
 
 def _smallest_share(private: PrivateSGD, plan: Plan) -> float:
     """The smallest deviation of a client's noise in any round, as the secure sum scales it."""
+    return min(filter(None, _shares_by_round(private, plan)), default=0) / plan.world.shards.largest
+
+
+def _shares_by_round(private: PrivateSGD, plan: Plan) -> list[float]:
+    """The deviation of a client's noise in each round, before it is divided by the number of units."""
     world = plan.world
-    rates = [private.rate(round, world.rounds) for round in range(1, world.rounds + 1)]
     deviation = float(private._noise(world, world.protected_counts[:1]))
     if weights := private_class_weights(world):
         deviation *= float(weights.per_sample.max())
-    return min(filter(None, rates), default=0) * deviation / world.shards.largest
+    return [private.rate(round, world.rounds) * deviation for round in range(1, world.rounds + 1)]
+
+
+def _noise_with_data(private: PrivateSGD, plan: Plan) -> float:
+    """The deviation of all the noise in a weight, given the clients' real sizes. Small cohorts dominate it."""
+    known = plan.participation
+    sizes = plan.world.protected_counts[list(known.eligible)].numpy()
+    sizes = sizes[sizes > 0]
+    count = max(round(known.rate * len(sizes)), 1)
+    generator = np.random.default_rng(0)
+    totals = np.array([generator.choice(sizes, count, replace=False).sum() for _ in range(TRIAL_COHORTS)])
+    gain = math.sqrt(count * np.mean(totals**-2.0))
+    return gain * math.hypot(*_shares_by_round(private, plan))
+
+
+def _rate_remarks(private: PrivateSGD, plan: Plan) -> Iterator[Problem]:
+    """The automatic rate is computed without the data, as if all clients were equally large."""
+    if "lr" not in auto_names(private):
+        return
+    excess = _noise_with_data(private, plan) / tolerable_shared_noise(plan.experiment)
+    if excess > TOLERATED_EXCESS:
+        lr = rounded(private.lr / excess)
+        yield Problem(
+            f"the automatic local.lr = {private.lr:g} adds about {excess:.2g} times the noise that the model "
+            "tolerates, because some rounds have fewer samples than it assumes",
+            f"set it to {lr:g}",
+            "local.lr",
+            [{"local.lr": lr}],
+        )
 
 
 def remarks(private: PrivateSGD, plan: Plan) -> Iterator[Problem]:
-    """A warning if many rounds will lack a share, or if "auto" has found nobody to share with."""
+    """A warning if many rounds will lack a share, if "auto" has found nobody to share with, or if the rate is high."""
     e = plan.experiment
     if not is_federated(e):
         return
@@ -153,3 +191,5 @@ def remarks(private: PrivateSGD, plan: Plan) -> Iterator[Problem]:
             "local.shared_by",
             [{"local.shared_by": certain}],
         )
+    else:
+        yield from _rate_remarks(private, plan)

@@ -219,6 +219,21 @@ def test_another_trust_keeps_the_settings_of_dp_sgd_and_the_shares_follow_the_cl
     assert (local.shared_by, local.epsilon, local.clip, local.secret_noise) == (10, 2, 1.5, True)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("trusted", ["server", "secure_sum"])
+@pytest.mark.parametrize(
+    "key, value",
+    [("epochs", 3), ("aggregate", "median"), ("attack", "label_flip"), ("method", "fedprox"), ("method", "krum")],
+)
+def test_the_first_way_out_of_shared_noise_is_own_noise_and_none_ends_privacy_silently(trusted, key, value):
+    settings = chosen(DIGITS, ("epsilon", 2), ("protect", "sample"), ("trust", trusted))
+    choose(settings, key, value)
+    (label, first), *others = Conflicts(settings).find().ways_out
+    assert (first.local.shared_by, first.local.epsilon, first.local.batch) == (None, 2, 32)
+    assert "shared noise" in label
+    assert all("DP-SGD" in label for label, _ in others)
+
+
 def test_the_unit_is_the_last_answer_and_a_person_never_waits_as_a_sample():
     answers = [("protect", answer) for answer in ("person", "", "sample")]
     settings = Settings(DIGITS)

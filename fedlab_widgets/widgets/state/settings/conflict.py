@@ -12,6 +12,7 @@ from ....experiments.experiment import Experiment
 from ....experiments.labels import path_label
 from ....experiments.methods.swap import separate
 from ....experiments.paths import value_at
+from ....experiments.privacy_choice import with_own_noise
 from ....experiments.recipes import BOOK
 from ....experiments.remedies import remedies
 from ...kit import field_texts
@@ -132,7 +133,11 @@ def _label(wanted: Experiment, new: Experiment) -> str:
             continue
         if method and slot == "local" and type(value) is type(method.local) and not menus:   # with the user's values
             continue
-        if menus and now[menus[0]].value == "":
+        if slot == "local" and wanted.local.protected_unit and not new.local.protected_unit:
+            removed.append(then["privatise"].text)
+        elif slot == "local" and with_own_noise(wanted.local) and not with_own_noise(new.local):
+            used.append(translate("DP-SGD without shared noise"))
+        elif menus and now[menus[0]].value == "":
             removed.append(then[menus[0]].text)
         elif menus or keys and type(value) is type(getattr(wanted, slot)):
             used.append(value_text((menus or keys)[0], now[(menus or keys)[0]]))
