@@ -151,8 +151,8 @@ class Comparison:
             notes.append(f"The models that were selected on validation samples reach: {'; '.join(selected)}.")
         if metric.about:
             notes.append(metric.about)
-        if name == "epsilon":   # values of ε compare only for the same unit and δ
-            terms = {called: f"per {spent.unit}, δ = {spent.delta:.2g}{spent.qualification}"
+        if name == "epsilon":   # values of ε compare only for the same mechanism, unit and δ
+            terms = {called: f"per {spent.unit}, δ = {spent.delta:.2g} ({spent.mechanism}){spent.qualification}"
                      for called, run in self.runs.items() if called not in missing and (spent := self.guarantee(run))}
             notes += ([f"ε is {each}." for each in set(terms.values())] if len(set(terms.values())) == 1 else
                       [f"{called}: {each}." for called, each in terms.items()])

@@ -1,13 +1,15 @@
-"""The optimiser's automatic numbers that differ between a sweep's combinations, although no axis names them."""
+"""What differs between a sweep's combinations although no axis names it: automatic numbers, and the DP mechanism."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from typing import TypeVar
 
 from ..experiments.labels import field_label
 from ..parts.local.private_sgd import PrivateSGD
 from ..parts.local.sgd import SGD
 
+Value = TypeVar("Value")
 Values = dict[tuple[str, ...], float]  # of one setting, by the combinations in which it is automatic
 ADJUSTED = "Automatic"  # begins each note
 MOST_LISTED = 8  # a caption gives the range of more values, which the tables list
@@ -38,7 +40,15 @@ def automatic_notes(automatic: Mapping[str, Values], axes: Sequence[str]) -> Ite
         yield f"{ADJUSTED} {setting_label(path, inline=True)}, by {deciding}: {text}."
 
 
-def _by_deciding_axis(values: Values, axes: Sequence[str]) -> tuple[str, dict[str, float]]:
+def mechanism_notes(mechanisms: Mapping[tuple[str, ...], str], axes: Sequence[str]) -> Iterator[str]:
+    """A sentence if the private combinations have several mechanisms, whose values of epsilon do not compare."""
+    if len(set(mechanisms.values())) > 1:
+        deciding, listed = _by_deciding_axis(mechanisms, axes)
+        text = "; ".join(f"{mechanism} for {name}" for name, mechanism in listed.items())
+        yield f"Whom ε protects and who is trusted differ by {deciding}: {text}."
+
+
+def _by_deciding_axis(values: Mapping[tuple[str, ...], Value], axes: Sequence[str]) -> tuple[str, dict[str, Value]]:
     """The values by the one axis that decides them, or else by all axes."""
     for at, axis in enumerate(axes):
         by_name = {names[at]: value for names, value in values.items()}

@@ -22,12 +22,14 @@ from ..runs.run import MANIFEST, Run
 from ..runs.store.folder_lock import despite_stale_handles
 from ..runs.store.run_folder import EVENTS, SPEC
 from .compare import SELECTED_MODELS
-from .sweep_automatic import automatic_notes, differing_values
+from .sweep_automatic import automatic_notes, differing_values, mechanism_notes
 from .sweep_methods import METHOD
 from .sweep_record import ENDED, SELECTED, RunRecord, topic
 from .sweep_results import INCOMPLETE, Sweep
 from .sweep_table import MARK, Names
 from .sweep_tuning import Choices
+
+MECHANISM = "_mechanism"   # a key of each row that `Sweep.data` leaves out
 
 
 class Combination(NamedTuple):
@@ -80,7 +82,9 @@ class Manifest(BaseModel):
                            "or delete it and repeat the fl.sweep call, which reuses the runs") from None
 
     def row(self, combination: Combination, seed: int, record: RunRecord) -> dict[str, Any]:
+        mechanism = "{} per {}".format(*record.privacy) if record.privacy else ""
         return {**dict(zip(self.axes, combination.names, strict=True)), "seed": seed, **record.row,
+                MECHANISM: mechanism,
                 "marks": (*combination.marks, *record.row["marks"]), "folder": f"{combination.folder}/seed-{seed}"}
 
     def results(self, path: Path, experiment: Experiment | None, rows: list[dict[str, Any]]) -> Sweep:
@@ -99,10 +103,12 @@ class Manifest(BaseModel):
                 clauses.setdefault(name, {}).setdefault(re.sub(r"\d+%", "", mark), mark)
         marks = {name: listed([*its.values()]) for name, its in clauses.items()}
         data = pd.DataFrame([row | {"marks": "; ".join(row["marks"])} for row in rows])
-        data = data.drop(columns=["warnings", ORIGIN], errors="ignore")
+        data = data.drop(columns=["warnings", ORIGIN, MECHANISM], errors="ignore")
         notes = (*(f"{MARK} {name} {mark}." for name, mark in marks.items()), *self.notes)
         automatic = differing_values({each.names: each.automatic for each in self.combinations if each.folder})
-        notes = (*notes, *automatic_notes(automatic, [self.titles.get(axis, axis) for axis in self.axes]))
+        mechanisms = {tuple(row[axis] for axis in self.axes): row[MECHANISM] for row in rows if row[MECHANISM]}
+        titles = [self.titles.get(axis, axis) for axis in self.axes]
+        notes = (*notes, *automatic_notes(automatic, titles), *mechanism_notes(mechanisms, titles))
         if any(mixed):
             notes = (*notes, MIXED)
         text = self.text

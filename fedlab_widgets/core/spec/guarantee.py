@@ -13,6 +13,7 @@ from .problem import Problem
 
 UNSTATED = "as the part states"
 PERSON_AT_CLIENT = "person at one client"   # the unit of persons who may be at several
+OTHER_CLIENT = "another client"   # the attacker who knows one share of the noise
 # The kinds of caveat. Run folders store these words, and tables show them.
 SIDE_CHANNEL, SHARED_NOISE = "side channel", "noise shared with a branch"
 FITTED, GIVEN = "preprocessing fitted on the data", "given values treated as public"

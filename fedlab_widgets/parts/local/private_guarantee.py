@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...core.errors import BadInput
-from ...core.spec.guarantee import PERSON_AT_CLIENT, SEVERAL_CLIENTS, UNPROTECTED_FILE, Guarantee
+from ...core.spec.guarantee import OTHER_CLIENT, PERSON_AT_CLIENT, SEVERAL_CLIENTS, UNPROTECTED_FILE, Guarantee
 from ..task.preprocessing import pooled_statistics
 from .unshared import NOTHING_SENT
 
@@ -87,7 +87,7 @@ def _unknown_noise(e: Experiment, clients: int, with_samples: int, shares: int) 
     server = {"the server, which sees only the secure sum": 1.0} if e.encode.sums else {}
     return {
         "a reader of the model": 1.0,
-        "another client": min((contributors - 1) / shares, 1.0),
+        OTHER_CLIENT: min((contributors - 1) / shares, 1.0),
         **server,
         "a server that sees each update": 1 / shares,
     }

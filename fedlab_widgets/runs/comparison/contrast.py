@@ -264,9 +264,9 @@ def _withheld(pairs: Sequence[Pair], name: str, constant: tuple[str, str]) -> st
         return translate("Gaps are not compared, because a constant prediction closes them without being fair.")
     if name in BYTE_COLUMNS and before.pools != after.pools:
         return translate("Bytes are not compared, because pooling the samples is not counted.")
-    terms = {(each.unit, each.delta) for each in (before.guarantee, after.guarantee) if each}
+    terms = {(each.mechanism, each.unit, each.delta) for each in (before.guarantee, after.guarantee) if each}
     if name == "epsilon" and len(terms) > 1:
-        return translate("ε is not compared, because the protected unit or δ differs.")
+        return translate("ε is not compared, because the mechanism, the protected unit or δ differs.")
     return ""
 
 

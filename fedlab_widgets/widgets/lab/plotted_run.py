@@ -15,6 +15,7 @@ import numpy as np
 from ...core.data.headline import Headline
 from ...core.events import Branched, Evaluated, Event, Failed, RoundEnded, Started, Stopped, Warned
 from ...core.language import numerals, translate
+from ...core.spec.guarantee import OTHER_CLIENT
 from ...drawing.theme import ATOMS, LINES
 from ...experiments.experiment import Experiment
 from ...parts.evaluate.decomposition import Decomposition
@@ -219,10 +220,16 @@ class PlottedRun:
         text = translate(
             "ε = {epsilon} spent, δ = {delta} per {unit} ({mechanism})",
             mechanism=mechanism,
-            epsilon="∞" if guarantee.epsilon == math.inf else numerals(f"{guarantee.epsilon:.3g}"),
+            epsilon=_epsilon_text(guarantee.epsilon),
             delta=numerals(f"{guarantee.delta:.2g}").replace("e-0", "e-"),
             unit=translate(guarantee.unit),
         )
+        if epsilon_of_peer := guarantee.epsilon_against.get(OTHER_CLIENT):
+            text = translate(
+                "{guarantee}; ε = {epsilon} against another client",
+                guarantee=text,
+                epsilon=_epsilon_text(epsilon_of_peer),
+            )
         if guarantee.slot in ("evaluate", "fairness"):
             return translate("{guarantee}; the model is not covered", guarantee=text) + caveats
         return text + caveats
@@ -342,6 +349,10 @@ class PlottedRun:
                 out[len(COLUMNS) :] = each[: self.lines]
             self.packed[number] = out
         return self.packed[number]
+
+
+def _epsilon_text(epsilon: float) -> str:
+    return "∞" if epsilon == math.inf else numerals(f"{epsilon:.3g}")
 
 
 def _number(value: Any) -> float:

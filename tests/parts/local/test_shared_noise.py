@@ -10,8 +10,12 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded
+from fedlab_widgets.engine.plan import examined
 from fedlab_widgets.parts.encode.secure_protocol import Session
+from fedlab_widgets.parts.local.noise_level import tolerable_shared_noise
+from fedlab_widgets.parts.local.private_guarantee import DISTRIBUTED
 from fedlab_widgets.parts.local.private_sgd import PrivateSGD
+from tests.runs.test_save_page import content
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 
@@ -238,3 +242,35 @@ def test_the_automatic_values_follow_the_method(shared):
         assert with_momentum.local.lr == pytest.approx(e.local.lr / 10)
     assert e.changed(method=fl.LocalOnly()).local.batch == 32
     assert e.changed(method=fl.Centralised()).local.shared_by == 1
+
+
+def test_the_automatic_rate_counts_only_the_clients_that_may_take_part(shared):
+    e = shared.changed(**{"local.shared_by": "auto", "local.epsilon": 1})
+    assert e.changed(schedule=fl.Lockstep(clients=[0, 1])).local.lr == pytest.approx(e.local.lr / 5, rel=0.05)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("clients, is_too_high", [(None, False), ([2, 3], False), ([0, 4], True)])
+def test_an_automatic_rate_that_small_clients_cannot_bear_is_corrected_in_a_warning(clients, is_too_high):
+    e = hospitals(zeros(2500), schedule=fl.Lockstep(clients=clients), rounds=5, shared_by="auto", epsilon=1)
+    e = e.changed(encode="update", **{"local.lr": "auto"})
+    _, plan = examined(e)
+    remarks = [each for each in e.local.remarks(plan) if getattr(each, "paths", ()) == ("local.lr",)]
+    assert len(remarks) == is_too_high
+    for changes in (each for remark in remarks for each in remark.changes):
+        e = e.changed(**changes)
+    (weights,) = fl.run(e, progress=False).model().parameters()
+    assert weights.std() < 1.1 * tolerable_shared_noise(e)
+
+
+@pytest.mark.slow
+def test_comparisons_say_when_equal_epsilons_trust_different_parties(shared, tmp_path):
+    noise = {"own": {"local.shared_by": None}, "shared": {}}
+    results = fl.sweep(shared.changed(rounds=2), {"Noise": noise}, seeds=1, out=tmp_path, progress=False)
+    assert fl.difference(results.runs("own"), results.runs("shared")).verdicts["epsilon"] is None
+    for sweep in (results, fl.open_sweep(tmp_path)):
+        assert DISTRIBUTED in sweep.to_latex()
+    (run,) = results.runs("shared")
+    against_a_client = run.privacy_report().guarantees[0].epsilon_against["another client"]
+    messages = content(run.save_page(tmp_path / "page.html"))["messages"]
+    assert any(f" = {against_a_client:.3g} " in message for message in messages)
