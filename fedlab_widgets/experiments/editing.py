@@ -119,14 +119,14 @@ def _outdated(e: Experiment, changes: Changes) -> set[str]:
     """
     edited = {path.partition(".")[0] for path in changes}
     slots = {slot for slot, inputs in FOLLOWS.items() if inputs & edited}
-    moves_shares = "schedule" in edited and "local.shared_by" in e.automatic
-    moves_shared_rate = bool(edited & {"server", "schedule"}) and e.local._noise_shares(e) > 1
-    if moves_shares or moves_shared_rate:
+    follows_noise = e.local.protected_unit and "local.lr" in e.automatic
+    moves_shares = edited & {"schedule", "encode"} and "local.shared_by" in e.automatic
+    moves_noise = "schedule" in edited or "server" in edited and e.local._noise_shares(e) > 1
+    if moves_shares or moves_noise and follows_noise:
         return slots | {"local"}
     asks_for_auto = any(isinstance(value, str) and value == AUTO for value in changes.values())
     if "local" not in slots or "task" in edited or changes.keys() & {"local", f"local.{OPTIMISER}"} or asks_for_auto:
         return slots
-    follows_noise = e.local.protected_unit and "local.lr" in e.automatic
     return slots if follows_noise or resolve(e, "local") == e.local else slots - {"local"}
 
 

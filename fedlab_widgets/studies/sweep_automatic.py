@@ -45,7 +45,7 @@ def mechanism_notes(mechanisms: Mapping[tuple[str, ...], str], axes: Sequence[st
     if len(set(mechanisms.values())) > 1:
         deciding, listed = _by_deciding_axis(mechanisms, axes)
         text = "; ".join(f"{mechanism} for {name}" for name, mechanism in listed.items())
-        yield f"Whom ε protects and who is trusted differ by {deciding}: {text}."
+        yield f"Privacy mechanism, by {deciding}: {text}."
 
 
 def _by_deciding_axis(values: Mapping[tuple[str, ...], Value], axes: Sequence[str]) -> tuple[str, dict[str, Value]]:

@@ -15,6 +15,7 @@ from pydantic import BaseModel, Field, ValidationError
 from ..compat.sweep_versions import MIXED, ORIGIN, version_marks
 from ..core.data.headline import Headline
 from ..core.errors import BadInput
+from ..core.spec.guarantee import with_trust
 from ..core.text import listed
 from ..experiments.experiment import Experiment
 from ..runs.report.primary_metric import PrimaryMetric
@@ -82,7 +83,7 @@ class Manifest(BaseModel):
                            "or delete it and repeat the fl.sweep call, which reuses the runs") from None
 
     def row(self, combination: Combination, seed: int, record: RunRecord) -> dict[str, Any]:
-        mechanism = "{} per {}".format(*record.privacy) if record.privacy else ""
+        mechanism = f"{with_trust(record.privacy[0])} per {record.privacy[1]}" if record.privacy else ""
         return {**dict(zip(self.axes, combination.names, strict=True)), "seed": seed, **record.row,
                 MECHANISM: mechanism,
                 "marks": (*combination.marks, *record.row["marks"]), "folder": f"{combination.folder}/seed-{seed}"}

@@ -14,6 +14,9 @@ from .problem import Problem
 UNSTATED = "as the part states"
 PERSON_AT_CLIENT = "person at one client"   # the unit of persons who may be at several
 OTHER_CLIENT = "another client"   # the attacker who knows one share of the noise
+DISTRIBUTED, SHARED = "distributed DP-SGD", "DP-SGD with shared noise"   # with and without a secure sum
+TRUSTED = {"central DP": "the server", SHARED: "the server", "distributed DP": "a secure sum",
+           DISTRIBUTED: "a secure sum"}
 # The kinds of caveat. Run folders store these words, and tables show them.
 SIDE_CHANNEL, SHARED_NOISE = "side channel", "noise shared with a branch"
 FITTED, GIVEN = "preprocessing fitted on the data", "given values treated as public"
@@ -22,6 +25,7 @@ NOT_PERSONS, SEVERAL_CLIENTS = "a person has several samples", "a person is at s
 EXACT_COUNTS, UNPROTECTED_FILE = "exact sample counts", "the file is not protected"
 RANKED_SPLIT, REPEATED = "split of an earlier version", "round repeated with new noise"
 SEEDED = "Noise and keys follow from the run's seed: this simulates the mechanism and protects no real data."
+SEEDED_MASKS = "The masks follow from the run's seed, so this only simulates the protocol."
 SECRET = "Batches and noise are secret: they come from a cryptographic generator keyed by the operating system."
 
 
@@ -126,7 +130,9 @@ class Guarantee:
     @property
     def randomness(self) -> str:
         """Where the noise comes from, and what follows from that, as a sentence."""
-        return SEEDED if self.seeded else SECRET
+        if not self.seeded:
+            return SECRET
+        return SEEDED_MASKS if self.unit == "update" else SEEDED
 
     @property
     def terms(self) -> str:
@@ -151,6 +157,15 @@ class Guarantee:
             return f"{self.mechanism} (no ε){self.qualification}"
         amount = _amount(self.epsilon)
         return f"ε = {amount}, δ = {self.delta or 0:.2g} per {self.unit} ({self.mechanism}){self.qualification}"
+
+
+def with_trust(mechanism: str) -> str:
+    """A mechanism's name, with whom it trusts if that is always the same.
+
+    >>> with_trust("central DP")
+    'central DP (trusts the server)'
+    """
+    return f"{mechanism} (trusts {TRUSTED[mechanism]})" if mechanism in TRUSTED else mechanism
 
 
 def _amount(epsilon: float) -> str:

@@ -118,8 +118,7 @@ def _workload(private: PrivateSGD, e: Experiment) -> _Workload:
     sizes = e.task._sizes(private.protects_persons)
     clients = expected_clients(e)
     size = max(sizes.samples / clients, 1)
-    if private._noise_shares(e) > 1:
-        clients = len(e.participation(clients).eligible)
+    clients = min(len(e.participation(clients).eligible), clients)
     steps_per_epoch = max(size / private.expected_batch + 0.5, 1)  # it is rounded up, by a half on average
     steps_per_round = private.steps or (private.epochs or 1) * steps_per_epoch
     return _Workload(clients, size, steps_per_round, steps_per_round * (private.budget_rounds or e.rounds))

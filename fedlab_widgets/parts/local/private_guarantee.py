@@ -9,7 +9,15 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...core.errors import BadInput
-from ...core.spec.guarantee import OTHER_CLIENT, PERSON_AT_CLIENT, SEVERAL_CLIENTS, UNPROTECTED_FILE, Guarantee
+from ...core.spec.guarantee import (
+    DISTRIBUTED,
+    OTHER_CLIENT,
+    PERSON_AT_CLIENT,
+    SEVERAL_CLIENTS,
+    SHARED,
+    UNPROTECTED_FILE,
+    Guarantee,
+)
 from ..task.preprocessing import pooled_statistics
 from .unshared import NOTHING_SENT
 
@@ -17,8 +25,6 @@ if TYPE_CHECKING:
     from ...engine.privacy.privacy_record import PrivacyRecord
     from ...experiments.experiment import Experiment
     from .private_sgd import PrivateSGD
-
-DISTRIBUTED, SHARED = "distributed DP-SGD", "DP-SGD with shared noise"  # with and without a secure sum
 
 
 def charged_rounds(private: PrivateSGD, record: PrivacyRecord, clients: Iterable[int], round: int) -> list[int]:
@@ -123,6 +129,8 @@ def _in_words(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
             relation = "add or remove all samples of one ID, which must all be at one client"
         covers = f"the sum of each {sent} over the clients, and so the models"
         server = "the server follows the protocol" if is_masked else "the server is trusted"
+        if is_masked and private.secret_noise:
+            server += ", which is simulated with seeded masks"
         trust = f"{server}, and {shares:,} clients of each round add noise and keep it secret; {public} are public"
     is_secret = private.secret_noise or task.at_sites
     return Guarantee(mechanism, unit, private.slot, relation, covers, trust, private.delta, seeded=not is_secret)

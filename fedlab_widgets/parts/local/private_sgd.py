@@ -83,7 +83,7 @@ class PrivateSGD(Optimiser):
     With `shared_by=h`, each client takes one step with all its samples and adds 1 / h of the noise's variance, so that
     the sum over any h clients has all of it. Epsilon and `noise_multiplier` then refer to that sum, and rounds with
     fewer clients are discarded. The server is trusted, unless `encode=fl.SecureSum()` shows it only the sum. "auto"
-    counts the clients that nearly every round has. It needs plain SGD, the mean, exact updates, and each
+    counts the clients that nearly every opened round has. It needs plain SGD, the mean, exact updates, and each
     person at one client.
 
     Raises BadInput if the model uses BatchNorm, a sample is used more than once, the partition transforms samples with
@@ -159,7 +159,7 @@ class PrivateSGD(Optimiser):
     def _automatic_settings(self, e: Any) -> dict[str, Any]:
         settings = super()._automatic_settings(e)
         if "shared_by" in auto_names(self):
-            settings["shared_by"] = shared_noise.certain_clients(e, expected_clients(e))
+            settings["shared_by"] = shared_noise.automatic_shares(e, expected_clients(e))
         trains_alone = not (e.distribute.shares_weights or e.distribute.pools or e.local.holds_setting)   # so, no noise
         if self.shared_by and not trains_alone:
             return for_shared_noise(settings, self, e)

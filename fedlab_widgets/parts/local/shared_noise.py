@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 # value, compared with a function of the exact sum. At three steps that is 1 ± 1e-38, which no run adds up to a digit.
 LEAST_STEPS = 3
 TRIAL_COHORTS = 200
-TOLERATED_EXCESS = 2  # of the noise over its limit, which is itself only a rule of thumb
+TOLERATED_EXCESS = 3  # of the noise over its limit, which is itself only a rule of thumb
 OWN_NOISE = {"local.shared_by": None}
 
 
@@ -52,6 +52,16 @@ def certain_clients(e: Experiment, clients: int) -> int:
     from scipy.stats import binom  # slow to import
 
     return max(int(binom.ppf(0.05, len(known.eligible), known.rate)), 1)
+
+
+def automatic_shares(e: Experiment, clients: int) -> int:
+    """The clients of nearly every round, or more if a secure sum opens no round with so few."""
+    known = e.participation(clients)
+    certain, eligible = certain_clients(e, clients), len(known.eligible)
+    if not e.encode.sums or known.sampled < eligible:
+        return certain
+    least_opened = 1 + (eligible + 1) // 2  # a client, and more than half of the others
+    return max(certain, min(least_opened, eligible))
 
 
 def stages() -> Iterator[Stage]:
@@ -78,7 +88,7 @@ def _only_with_all_shares(total: Any, ctx: RoundContext) -> Any:
         return total
     ctx.warn(
         f"rounds with fewer than local.shared_by = {world.noise_shares:,} clients are discarded, because their sum "
-        "lacks noise; lower it",
+        "lacks noise; lower it, or let more clients take part",
         mark="rounds discarded",
     )
     return None
@@ -174,8 +184,8 @@ def remarks(private: PrivateSGD, plan: Plan) -> Iterator[Problem]:
     if not is_federated(e):
         return
     assert private.shared_by is not None
-    certain = certain_clients(e, plan.world.clients)
-    if certain == 1 and plan.world.clients > 1:
+    automatic = automatic_shares(e, plan.world.clients)
+    if automatic == 1 and plan.world.clients > 1:
         yield Problem(
             "too many rounds have at most one client, so the clients cannot share the noise: each must add all of it, "
             "or those rounds are discarded",
@@ -183,13 +193,20 @@ def remarks(private: PrivateSGD, plan: Plan) -> Iterator[Problem]:
             "local.shared_by schedule",
             [OWN_NOISE],
         )
-    elif private.shared_by > certain:
+    elif private.shared_by > automatic:
         yield Problem(
             f"fewer than local.shared_by = {private.shared_by:,} clients will often take part; such rounds are "
             "discarded, and still count towards epsilon",
-            f"set it to {certain:,}",
+            f"set it to {automatic:,}",
             "local.shared_by",
-            [{"local.shared_by": certain}],
+            [{"local.shared_by": automatic}],
+        )
+    elif automatic > certain_clients(e, plan.world.clients):
+        yield Problem(
+            f"a secure sum needs {automatic:,} of these clients, but fewer will often report; such rounds are "
+            "discarded, and still count towards epsilon",
+            "lower the dropout, or trust the server and set encode to 'update'",
+            "schedule encode",
         )
     else:
         yield from _rate_remarks(private, plan)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from textwrap import fill
 from typing import TYPE_CHECKING
 
-from ...core.spec.guarantee import Guarantee
+from ...core.spec.guarantee import Guarantee, with_trust
 from ...drawing.html_table import html_table, tag
 from .rule import Effect, Verdict
 
@@ -111,9 +111,9 @@ class Difference:
             basis = f"Compared {when}, as means over {self.seeds} paired seeds. These share one test set."
         terms = [f"per {each.unit}, δ = {each.delta or 0:.2g}{each.qualification}" for each in self.guarantees if each]
         privacy = [f"ε is {', and then '.join(dict.fromkeys(terms))}."] if terms else []
-        mechanisms = dict.fromkeys(each.mechanism for each in self.guarantees if each)
+        mechanisms = dict.fromkeys(with_trust(each.mechanism) for each in self.guarantees if each)
         if len(mechanisms) > 1 and len({each.unit for each in self.guarantees if each}) == 1:
-            privacy.append(f"The mechanism decides who is trusted, and is {', and then '.join(mechanisms)}.")
+            privacy.append(f"The mechanism is {', and then '.join(mechanisms)}.")
         return [basis, *privacy, *self.notes]
 
     def _cells(self) -> list[tuple[str, ...]]:

@@ -13,7 +13,7 @@ from ...compat.revisions import REVISION, Change
 from ...core.errors import BadInput
 from ...core.events import Event, RoundEnded
 from ...core.messages import BUFFERS, UPDATE, Message, Protection
-from ...core.spec.guarantee import GIVEN, SEEDED
+from ...core.spec.guarantee import GIVEN, SEEDED, SHARED
 from ...core.spec.part import parts_in
 from ...core.text import listed, size
 from ...core.threads import one_thread
@@ -29,7 +29,6 @@ from ...parts.contributions import BUFFER_MESSAGES, declared_messages
 from ...parts.correct.base import Correct
 from ...parts.evaluate.base import TEST
 from ...parts.fairness.releases import releases_of
-from ...parts.local.private_guarantee import SHARED
 from ...parts.privacy_conflicts import privacy_conflicts
 from ...parts.task.preprocessing import data_dependent_steps
 from ..store.lineage import branchings, experiment_in

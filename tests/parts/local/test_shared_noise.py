@@ -10,10 +10,10 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded
+from fedlab_widgets.core.spec.guarantee import DISTRIBUTED
 from fedlab_widgets.engine.plan import examined
 from fedlab_widgets.parts.encode.secure_protocol import Session
 from fedlab_widgets.parts.local.noise_level import tolerable_shared_noise
-from fedlab_widgets.parts.local.private_guarantee import DISTRIBUTED
 from fedlab_widgets.parts.local.private_sgd import PrivateSGD
 from tests.runs.test_save_page import content
 
@@ -236,6 +236,11 @@ def test_automatic_shares_count_the_clients_of_nineteen_rounds_in_twenty(shared,
     assert shared.changed(**{"local.shared_by": "auto"}).changed(schedule=schedule).local.shared_by == expected
 
 
+def test_automatic_shares_are_not_below_the_threshold_of_a_secure_sum(shared):
+    e = shared.changed(**{"local.shared_by": "auto"}, schedule=fl.Lockstep(dropout=0.5))
+    assert (e.local.shared_by, e.changed(encode="update").local.shared_by) == (6, 2)
+
+
 def test_the_automatic_values_follow_the_method(shared):
     e = shared.changed(**{"local.shared_by": "auto", "local.epsilon": 1})
     for with_momentum in (e.changed(method=fl.FedAvgM()), e.changed(server=fl.Momentum(beta=0.9))):
@@ -244,9 +249,10 @@ def test_the_automatic_values_follow_the_method(shared):
     assert e.changed(method=fl.Centralised()).local.shared_by == 1
 
 
-def test_the_automatic_rate_counts_only_the_clients_that_may_take_part(shared):
-    e = shared.changed(**{"local.shared_by": "auto", "local.epsilon": 1})
-    assert e.changed(schedule=fl.Lockstep(clients=[0, 1])).local.lr == pytest.approx(e.local.lr / 5, rel=0.05)
+@pytest.mark.parametrize("shared_by, factor", [("auto", 5), (None, 5**0.5)])
+def test_the_automatic_rate_counts_only_the_clients_that_may_take_part(shared, shared_by, factor):
+    e = shared.changed(**{"local.shared_by": shared_by, "local.epsilon": 1})
+    assert e.changed(schedule=fl.Lockstep(clients=[0, 1])).local.lr == pytest.approx(e.local.lr / factor, rel=0.05)
 
 
 @pytest.mark.slow
