@@ -215,7 +215,10 @@ class Stopped(Event):
     detail: str | None = None   # why a run finished early
     evaluation: dict[str, float | None] | None = None   # see `evaluation_at_stop`
     client_tests: dict[str, list[Any]] | None = field(default=None, repr=False, compare=False)   # as in `Evaluated`
-    optional: ClassVar = ("evaluation", "client_tests")
+    # The reported model's `round`, and the packed results of each "test" and "validation" sample: `sample_results`.
+    samples: dict[str, Any] | None = field(default=None, repr=False, compare=False)
+    measured: ClassVar = ("samples",)
+    optional: ClassVar = ("evaluation", "client_tests", "samples")
 
 
 def evaluated_until(events: Sequence[Event], round: int) -> list[Event]:

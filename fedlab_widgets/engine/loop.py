@@ -84,7 +84,8 @@ class _Loop:
                 yield from self.report(measurement)
             yield from self.background.finish(driver.state)
 
-        yield Stopped(driver.state.round, "finished", self.monitor.verdict), driver.state
+        finished = Stopped(driver.state.round, "finished", self.monitor.verdict, samples=self.evaluator.final_samples())
+        yield finished, driver.state
 
     def report(self, measurement: Measurement | None) -> Iterator[Step]:
         """The latest round's events, then its metrics. The state comes with the last of them."""

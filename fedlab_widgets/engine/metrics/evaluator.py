@@ -16,6 +16,7 @@ from ..execution.determinism import determinism
 from ..execution.retries import irreversible, with_plain_fallback
 from .client_tests import client_tests
 from .evaluation import readings
+from .held_out import sample_results
 from .schedule import EvaluationSchedule
 
 if TYPE_CHECKING:
@@ -50,6 +51,7 @@ class Evaluator:
             event.round: event.metrics for event in reversed(known) if isinstance(event, Evaluated)
         }
         tested = (number for number, metrics in self._history.items() if metrics.get("loss") is not None)
+        self._samples_of_best: dict[str, Any] | None = None
         self.schedule = EvaluationSchedule(monitor, tested)
 
     def measure(self) -> Measurement | None:
@@ -102,7 +104,13 @@ class Evaluator:
         event = replace(event, metrics={**event.metrics, **phase_metrics}, client_tests=measurement.client_tests)
         self._monitor.observe(ended)
         self._monitor.observe(event)
+        if self._monitor.selected_round == number:  # this state is gone when the run ends
+            self._samples_of_best = self._sample_results()
         return event
+
+    def final_samples(self) -> dict[str, Any] | None:
+        """Each held-out sample's result under the reported model, unless that was selected before a resume."""
+        return self._samples_of_best if self._monitor.selected_round else self._sample_results()
 
     def with_final_tests(self, stopped: Stopped) -> Stopped:
         """The event of a run that the user has stopped, with the test results that were left for its last round."""
@@ -127,6 +135,17 @@ class Evaluator:
                 return tables
         self.schedule.tested.add(number)
         return driver.backend.measure(driver.state, test_each=True)
+
+    def _sample_results(self) -> dict[str, Any] | None:
+        driver = self._driver
+        # Comparisons can do without them, so a cancellation or a lack of memory must not cost the run its end.
+        with (
+            suppress(Interrupted, RuntimeError, MemoryError),
+            driver.seeded("evaluation", driver.state.round),
+            determinism(driver.plan),
+        ):
+            return sample_results(driver.plan, driver.state)
+        return None
 
     def _client_tests(self) -> ClientTests | None:
         crew = self._driver.executor.crew

@@ -19,7 +19,7 @@ from ...compat.earlier_scores import EarlierScores, had_large_batches
 from ...compat.revisions import Change
 from ...core.activity import track
 from ...core.data.activation import without_logarithm
-from ...core.data.client_data import Data
+from ...core.data.client_data import Data, Shards
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.data.metrics import FROM_COUNTS, FROM_LOSS, FROM_SUMS, Metric, named
 from ...core.data.scores import Scores
@@ -74,6 +74,12 @@ class Samples(NamedTuple):
         data, n = world.data, len(world.data.test_y)
         return cls(data.test_x, data.test_y, data.test_group, torch.arange(n).repeat(models),
                    torch.arange(models).repeat_interleave(n), models)
+
+    def original_order(self, shards: Shards) -> Tensor:
+        """The positions [R] that put each owner's samples in the order of the data, which no seed shuffles."""
+        if shards.source is None:
+            return torch.arange(len(self.rows))
+        return torch.from_numpy(np.lexsort((shards.source[self.rows].numpy(), self.owner.numpy())))
 
 
 @dataclass(frozen=True)

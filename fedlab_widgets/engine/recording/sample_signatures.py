@@ -9,7 +9,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from ...core.data.client_data import Data, Shards
+from ...core.data.client_data import Data
 from ...core.data.lazy_inputs import LazyInputs
 from ..metrics.scoring import Samples
 from ..plan import Plan
@@ -26,10 +26,9 @@ def held_out_signatures(plan: Plan) -> dict[str, Signature]:
     world = plan.world
     if plan.experiment.task.at_sites:
         return {}
-    return {
-        "test": _signature(Samples.test_set(world), world.data),
-        "validation": _signature(_in_original_order(Samples.held_out(world, plan.panel), world.shards), world.data),
-    }
+    validation = Samples.held_out(world, plan.panel)
+    validation = validation._replace(rows=validation.rows[validation.original_order(world.shards)])
+    return {"test": _signature(Samples.test_set(world), world.data), "validation": _signature(validation, world.data)}
 
 
 def same_samples(first: Signature, second: Signature) -> bool:
@@ -41,14 +40,6 @@ def same_samples(first: Signature, second: Signature) -> bool:
         return False
     features = set(first["features"]), set(second["features"])
     return not all(features) or not features[0].isdisjoint(features[1])
-
-
-def _in_original_order(samples: Samples, shards: Shards) -> Samples:
-    """Each client's samples in the order of the data, since their shuffling depends on the seed."""
-    if shards.source is None:
-        return samples
-    order = np.lexsort((shards.source[samples.rows].numpy(), samples.owner.numpy()))
-    return samples._replace(rows=samples.rows[order])
 
 
 def _signature(samples: Samples, data: Data) -> Signature:

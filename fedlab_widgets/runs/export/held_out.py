@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -13,13 +13,10 @@ from torch import Tensor
 from ...core.data.metrics import positive_class
 from ...core.data.scores import Scores, joined
 from ...core.errors import BadInput
-from ...core.evaluation.blocks import Batch
 from ...core.threads import one_thread
-from ...core.types import State
 from ...engine.metrics.client_tests import client_of_test_samples
 from ...engine.metrics.evaluation import predict_alike, scored_clients, tested_clients
-from ...engine.metrics.scoring import Samples, Series, batches_of, in_threads, recorded_metrics
-from ...engine.plan import Plan
+from ...engine.metrics.held_out import held_out_batches
 from ...parts.task.recommendation import Recommendation
 from ..report.headline_metric import headlines_of
 from ..store.run_folder import RunFolder
@@ -123,25 +120,6 @@ def held_out(run: StoredRun, on: str | None, client: int | None, checkpoint: str
     return HeldOut(_array(targets, data.ignore_index), _array(predictions, data.ignore_index),
                    None if probabilities[0] is None else _array(probabilities), np.array(data.groups)[_array(groups)],
                    clients, data.labels, positive_class(data), on, state.round, owners)
-
-
-def held_out_batches(plan: Plan, state: State, on: str, included: Tensor, alike: bool) -> Iterator[tuple[int, Batch]]:
-    """The outputs for the `included` clients [K], each batch with its client's position among all K."""
-    world, series = plan.world, Series(not alike and (plan.experiment.own_models or on == "test"))
-    for some in [slice(None)] if alike else plan.chunks(len(plan.panel)):
-        if not (alike or included[some].any()):
-            continue
-        reader, models = plan.predictors(state, plan.panel[some])
-        places = torch.arange(len(included))[some]
-        if on == "validation":
-            samples = Samples.held_out(world, plan.panel[some], included[some])
-        elif alike:
-            samples = Samples.test_set(world)
-        else:
-            places, models = places[included[some]], models if len(models) == 1 else models[included[some]]
-            samples = Samples.test_set(world, len(places))
-        for batch in batches_of(reader, models, samples, recorded_metrics(world), state.round, in_threads, series):
-            yield int(places[batch.owner]), batch
 
 
 def _array(batches: Sequence[Tensor], padding: int = 0) -> np.ndarray:

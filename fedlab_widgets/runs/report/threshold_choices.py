@@ -22,6 +22,7 @@ from ...core.user_code.cpu_only import cpu_only
 from ...disparity.criteria import comparable, criterion_key
 from ...disparity.group_gaps import group_rates, largest_gap
 from ...engine.metrics.evaluation import predict_alike, scored_clients
+from ...engine.metrics.held_out import held_out_batches
 from ...engine.plan import Plan, prepare
 from ...experiments.experiment import Experiment
 from ...parts.fairness.base import Fairness
@@ -30,7 +31,6 @@ from ...parts.fairness.group_losses import good_label
 from ...parts.fairness.post_processing import final_reply
 from ...parts.fairness.releases import releases_of
 from ...parts.fairness.threshold_objective import Objective
-from ..export.held_out import held_out_batches
 from ..store.run_folder import RunFolder
 from ..store.stored_run import StoredRun
 from ..store.trained_model import restored

@@ -17,9 +17,9 @@ from ...core.user_code.cpu_only import cpu_only
 from ...core.world import World
 from ...engine.build_world import rows_of, split_task, world_of
 from ...engine.metrics.evaluation import predict_alike, scored_clients
+from ...engine.metrics.held_out import held_out_batches
 from ...engine.plan import Plan
 from ...experiments.experiment import Experiment
-from ...runs.export.held_out import held_out_batches
 from ...runs.report.headline_metric import headlines_of
 from ...runs.run import Run
 from .common_test_set import reported_state
