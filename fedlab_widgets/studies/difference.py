@@ -21,8 +21,9 @@ Result = Run | Sequence[Run] | Sweep
 def difference(before: Result, after: Result, metric: str | None = None) -> Difference:
     """Say what was changed between two results, and whether each metric is better, worse, equal or undecided.
 
-    Over seeds, the interval is the paired t interval. For two single runs, it allows for sampling error and for the
-    variation between rounds, but not for what another seed would change. Runs on different test data get no verdict.
+    Two single runs are paired on each held-out sample. Their interval also allows for the variation between rounds, but
+    not for what another seed would change. Over seeds, it is the paired t interval, which ends at the least lead if
+    all seeds agree. Runs on different test data get no verdict.
 
     Args:
         before: The reference: a run, a run with several `seeds`, or a list of runs that differ only in their seed,

@@ -25,7 +25,7 @@ from .sweep_manifest import Combination, Manifest, flattened, holds_run
 from .sweep_methods import METHOD
 from .sweep_results import Sweep
 from .sweep_table import Names
-from .sweep_tuning import FOLDER, TRIALS
+from .sweep_tuning import AVERAGING, FOLDER, TRIALS
 
 INFERRED = "Axes and seeds are inferred from the stored runs, and marks may be missing."
 
@@ -69,7 +69,8 @@ def _inferred(path: Path) -> Manifest:
     for file in sorted(specs_below(path), key=lambda file: file.stat().st_mtime_ns):   # in the order of the call
         names = tuple(name.partition("@")[0] for name in file.relative_to(path).parts[:-2])
         if names[0] != FOLDER:
-            tuned = "=" in names[-1] and any(path.joinpath(at, *names).is_dir() for at in (FOLDER, TRIALS))
+            trials = (path.joinpath(at, *names) for at in (FOLDER, TRIALS, AVERAGING))
+            tuned = "=" in names[-1] and any(folder.is_dir() for folder in trials)
             names, choice = (names[:-1], names[-1]) if tuned else (names, "")
             with suppress(ValueError):   # a damaged spec
                 specs[names], files[names], chosen[names] = flattened(json.loads(file.read_bytes())), file, choice

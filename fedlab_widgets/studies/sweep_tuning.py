@@ -9,10 +9,12 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from numbers import Real
+from statistics import fmean
 from typing import TYPE_CHECKING, Any
 
 from ..compat.sweep_versions import version_marks
 from ..core.errors import BadInput
+from ..core.spec.part import parts_in
 from ..core.text import listed
 from ..core.threads import one_thread
 from ..engine.metrics.early_stopping import selects_model
@@ -22,8 +24,11 @@ from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
 from ..runs.preparation import ready, reopened
 from ..runs.report.headline_metric import PERSONAL
+from ..runs.report.primary_metric import client_history
+from ..runs.run import Run
 from ..runs.store.run_folder import RunFolder
 from .failures import failure_warnings
+from .run_scores import run_scores, scored
 from .sweep_methods import METHOD, lacking
 from .sweep_record import Read
 from .sweep_table import Names, counts_text
@@ -38,6 +43,8 @@ if TYPE_CHECKING:
 CANDIDATE, EDGE = "candidate", "†"
 FOLDER, TRIALS = "tuning", "tuning/trials"   # earlier versions put their trials, with one seed, into FOLDER itself
 SELECTING = f"{TRIALS}/early-stopping"   # apart from those of earlier versions, which trained for all rounds
+AVERAGING = f"{TRIALS}/last-rounds"   # apart from those of earlier versions, which evaluated only the last round
+SCORED_ROUNDS, SCORED_SHARE = 5, 0.25   # a trial's last rounds, but at most this share: more would reward a fast start
 TUNABLE = ("net", "schedule", "distribute", "fairness", "local", "personalise", "encode", "privatise", "aggregate",
            "server", METHOD)
 Rows = list[dict[str, Any]]
@@ -126,6 +133,7 @@ class Search:
                    for names in grid.cells if (paths := [path for path in tune if names not in without[path]])}
         begun = any(each.is_dir() and each != grid.path / TRIALS for each in (grid.path / FOLDER).glob("*"))
         as_earlier = begun and seeds is None
+        averages = not begun and all(each == grid.path / AVERAGING for each in (grid.path / TRIALS).glob("[!.]*"))
         cells, candidates, partly_eligible = {}, {}, set()
         for names, own in options.items():
             for candidate in own:
@@ -144,15 +152,25 @@ class Search:
                 if not begun and len(plan.panel) < (clients := plan.world.clients):   # enough must remain to rank on
                     wider = math.ceil(len(plan.panel) * clients / len(plan.world.eligible))
                     cells[trial] = cell.changed(**{"evaluate.clients": min(wider, 100_000)})
+        cells = {trial: cls.with_last_rounds(cell) if averages else cell for trial, cell in cells.items()}
         trials = replace(grid, axes=grid.axes | {CANDIDATE: ()}, seeds=numbers[:1] if as_earlier else numbers,
                          cells=cells, own=frozenset(trial for trial in cells if trial[:-1] in grid.own))
         folder = SELECTING if any(selects_model(cell.evaluate) for cell in cells.values()) else TRIALS
+        folder = AVERAGING if averages else folder
         return cls(trials, values, candidates, FOLDER if begun else folder, frozenset(partly_eligible), as_earlier)
 
     @staticmethod
     def trial_of(e: Experiment, select: bool) -> Experiment:
         """The experiment that scores a candidate. `select` is as in `for_trial`."""
         return for_trial(e, e.rounds, select)
+
+    @staticmethod
+    def with_last_rounds(trial: Experiment) -> Experiment:
+        """The trial with an evaluation in each round that counts, unless only its final model matters."""
+        is_final = trial.task.has_noisy_counts or any(part.post_processes for part in parts_in(trial))
+        if is_final or trial.evaluate.every != trial.rounds or selects_model(trial.evaluate):
+            return trial
+        return trial.changed(**{"evaluate.every": 1, "evaluate.start": _first_scored_round(trial)})
 
     def trained(self, trials: Grid, train: Train) -> Rows:
         """The rows of the trials that the choice needs."""
@@ -191,15 +209,23 @@ class Search:
     def _score(self, trials: Grid, row: Mapping[str, Any]) -> float:
         """A run's mean validation metric over the clients that may take part."""
         trial = tuple(row[axis] for axis in trials.axes)
-        if trial not in self.partly_eligible or row["status"] != "finished":
+        if row["status"] != "finished":
             return row.get(PERSONAL, math.nan)
-        folder = RunFolder.open(trials.folder(trial, row["seed"]))
+        cell, path = trials.cells[trial], trials.folder(trial, row["seed"])
+        is_averaged = self.folder == AVERAGING and cell.evaluate.start > 1 and not selects_model(cell.evaluate)
+        if trial not in self.partly_eligible:
+            return run_scores(Run(path), [PERSONAL])[scored(PERSONAL)] if is_averaged else row.get(PERSONAL, math.nan)
+        folder = RunFolder.open(path)
         plan, state, _ = reopened(folder, folder.events(), trials.executor, trials.device, here=True,
-                                  experiment=trials.cells[trial].changed(seed=row["seed"]))
-        with one_thread():   # events leave out the clients' values if there are many classes
-            tables = measure(plan, state)
-        values = zip(plan.panel.tolist(), tables.by_client or accuracies(tables.counts.numpy()), strict=True)
-        return spread([value for client, value in values if client in plan.world.eligible])[0]
+                                  experiment=cell.changed(seed=row["seed"]))
+        by_round = [*client_history(folder.events()).values()] if is_averaged else []
+        if not by_round:   # earlier versions' events leave out the clients' values if there are many classes
+            with one_thread():
+                tables = measure(plan, state)
+            values = tables.by_client or accuracies(tables.counts.numpy())
+            by_round = [dict(zip(plan.panel.tolist(), values, strict=True))]
+        return fmean(spread([value for client, value in values.items() if client in plan.world.eligible])[0]
+                     for values in by_round)
 
     def results(self, trials: Grid, rows: list[dict[str, Any]]) -> tuple[dict[Names, Names], pd.DataFrame]:
         """The best trial of each combination that has one, and a table of all trials without their test metrics."""
@@ -252,6 +278,10 @@ class Search:
             yield f"{EDGE} marks the edge of the grid."
         if any(cell.privatise is not None or cell.local.protected_unit for cell in self.grid.cells.values()):
             yield NOT_COVERED
+
+
+def _first_scored_round(trial: Experiment) -> int:
+    return trial.rounds + 1 - min(SCORED_ROUNDS, math.ceil(SCORED_SHARE * trial.rounds))
 
 
 def _short(name: str) -> str:

@@ -63,14 +63,15 @@ def is_false(effect, differences):
     return effect.direction * differences.mean() <= margin
 
 
-def judged(before, after, seeds):
-    """One entry for each metric of each group of so many seeds."""
-    singles = [Contrast([first], [second]).at() for first, second in zip(before, after, strict=True)]
+def judged(before, after, singles, seeds):
+    """One entry for each metric of each group of so many seeds, given the comparison of each single seed."""
     usable = [seed for seed, single in enumerate(singles) if not single.obstacle]
     for first in range(0, len(usable) - seeds + 1, seeds):
         chosen = usable[first : first + seeds]
         others = [singles[seed].effects for seed in usable if seed not in chosen][:TRUTH]
-        found = Contrast([before[seed] for seed in chosen], [after[seed] for seed in chosen]).at()
+        found = singles[chosen[0]]
+        if seeds > 1:
+            found = Contrast([before[seed] for seed in chosen], [after[seed] for seed in chosen]).at()
         for name, effect in found.effects.items():
             differences = np.array([effects[name].difference for effects in others if name in effects])
             if name in (*TOTALS, "epsilon", *found.withheld) or np.isfinite(differences).sum() < TRUTH - 2:
@@ -95,8 +96,9 @@ def entries(folder, settings):
         runs = {title: records(e.changed(**change(e)), folder / name / title) for title, change in CHANGES.items()}
         reference = runs.pop("reference")
         for title, changed in runs.items():
+            singles = [Contrast([first], [second]).at() for first, second in zip(reference, changed, strict=True)]
             for seeds in (1, 3, 5):
-                for entry in judged(reference, changed, seeds):
+                for entry in judged(reference, changed, singles, seeds):
                     yield {"data": name, "change": title, "seeds": seeds, **entry}
 
 

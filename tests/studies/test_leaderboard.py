@@ -20,7 +20,7 @@ from fedlab_widgets.studies.leaderboards.entries import Row
 from fedlab_widgets.studies.leaderboards.problems import CHALLENGES
 from fedlab_widgets.studies.leaderboards.ranking import standings
 from fedlab_widgets.studies.leaderboards.results import Leaderboard
-from fedlab_widgets.studies.leaderboards.scores import run_scores, scored
+from fedlab_widgets.studies.run_scores import run_scores, scored
 from fedlab_widgets.studies.tune import SEED_OFFSET
 
 from ..regenerate.leaderboards import stale

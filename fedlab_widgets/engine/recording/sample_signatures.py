@@ -54,11 +54,7 @@ def _signature(samples: Samples, data: Data) -> Signature:
     else:
         checksum = _checksum(targets)
     features = _feature_checksums(samples.x, some)
-    return {
-        "targets": f"{len(samples.rows)}:{checksum}",
-        "features": features[:KEPT_FEATURES],
-        "all_features": _checksum(np.array(features)),
-    }
+    return {"targets": f"{len(samples.rows)}:{checksum}", "features": features[:KEPT_FEATURES]}
 
 
 def _feature_checksums(x: Tensor | LazyInputs, rows: Tensor) -> list[str]:

@@ -7,10 +7,12 @@ from collections.abc import Sequence
 
 import numpy as np
 
+from ...core.data.metrics import ALIASES
 from ...core.language import numerals, translate
 from ..report.headline_metric import personalises
 from ..report.predictions import group_counts
 from ..report.run_metrics import BALANCED, TEST_BALANCED, describe
+from ..report.wider_intervals import design_effect
 from .record import Record
 from .rule import Effect, quantile
 from .sampling_error import sampling_error
@@ -47,8 +49,30 @@ def against_chance(record: Record, round: int) -> Effect | None:
     return None if math.isnan(margin) else Effect(metric, 1 / len(record.recalls(name, round)), value, margin)
 
 
+def _has_skill(record: Record, round: int) -> bool:
+    """Whether a classifier's loss or AUC clearly beats a constant's. With a rare class, accuracy cannot show that."""
+    if record.start.kind != "classification" or personalises(record.headlines):
+        return False
+    for name in record.directions:
+        if ALIASES.get(name, name).startswith("roc_auc"):
+            margin = quantile(math.inf) * sampling_error(record, describe(name, record.metric), round)
+            if record.value(name, round) - margin > 0.5:
+                return True
+    sizes = np.array([recall.n for recall in record.recalls(TEST_BALANCED, round)])
+    is_cross_entropy = record.loss_definition[0] is None and not record.start.settings.get("weighs_classes")
+    if not len(sizes) or not is_cross_entropy:
+        return False
+    shares = sizes / sizes.sum()
+    gain = -float(shares @ np.log(shares)) - record.value("loss", round)
+    # The logarithm of a likelihood ratio has a variance of about twice its mean.
+    samples = sizes.sum() / design_effect(record.start)
+    return gain > 0 and gain > quantile(math.inf) * math.sqrt(2 * gain / samples)
+
+
 def shortfall(record: Record, round: int) -> Effect | None:
     """The comparison with a constant that the model does not clearly win, if there is one."""
+    if _has_skill(record, round):
+        return None
     primary, balanced = against_constant(record, round), against_chance(record, round)
     if balanced and balanced.verdict == "better" and record.metric.is_class_accuracy:
         return None  # it finds the rare class, which may well cost accuracy

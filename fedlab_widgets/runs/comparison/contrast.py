@@ -6,6 +6,9 @@ import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
+from statistics import fmean
+
+import numpy as np
 
 from ...core.data.metrics import direction_of
 from ...core.events import Evaluated
@@ -26,12 +29,14 @@ from ..report.run_metrics import (
 )
 from ..report.shortfalls import marks
 from ..report.wider_intervals import design_effect
+from .beyond_final_values import ROUNDS_TO_TARGET, convergence, findings
 from .changes import aimed_metrics, changed_settings
 from .constant import likeness_to_constant
 from .difference import Difference
+from .influence import paired_error
 from .pair import Pair
 from .record import Record
-from .rule import Effect, over_seeds, with_least_error
+from .rule import Effect, over_seeds, quantile, with_agreement, with_least_error
 from .sampling_error import OF_GROUPS, is_fraction
 
 FURTHER = (
@@ -83,10 +88,11 @@ class Contrast:
         withheld = {
             name: reason for name in leading + further if (reason := obstacle or _withheld(pairs, name, constant))
         }
-        # The further metrics share one error rate. Otherwise one of them would often differ by chance.
-        family = [name for name in further if name not in TOTALS and name not in withheld]
-        effects = {name: self._effect(pairs, name, len(family) if name in family else 1) for name in leading + further}
+        effects = {name: self._effect(pairs, name) for name in leading + further}
         effects |= {name: replace(effects[name], margin=math.nan) for name in withheld}
+        is_judged = quality in effects and quality not in withheld and not any(constant)
+        if is_judged and (rounds := convergence(pairs, effects[quality])):
+            effects[ROUNDS_TO_TARGET] = rounds
         return Difference(
             changes=self._changes,
             effects=effects,
@@ -99,6 +105,7 @@ class Contrast:
             constant=constant,
             guarantees=(self._before.guarantee, self._after.guarantee),
             notes=() if obstacle else tuple(dict.fromkeys(self._notes(pairs, effects, withheld))),
+            findings=() if obstacle else tuple(findings(pairs, any(constant))),
         )
 
     @cached_property
@@ -118,9 +125,9 @@ class Contrast:
                 return name
         return primary
 
-    def _effect(self, pairs: Sequence[Pair], name: str, comparisons: int = 1) -> Effect:
+    def _effect(self, pairs: Sequence[Pair], name: str) -> Effect:
         metric = self._metric(name)
-        effect = pairs[0].effect(metric, comparisons) if len(pairs) == 1 else _over_seeds(pairs, metric, comparisons)
+        effect = pairs[0].effect(metric) if len(pairs) == 1 else _over_seeds(pairs, metric)
         values = effect.before, effect.after
         scored = self._after.metric.name if name in (*OF_PRIMARY, *OF_GROUPS) else name
         if all(0 <= value <= 1 and (metric.unit or is_fraction(self._after, scored, value)) for value in values):
@@ -176,18 +183,30 @@ def post_processing_note() -> str:
     return translate("The changed step applies only after the last round.")
 
 
-def _over_seeds(pairs: Sequence[Pair], metric: Metric, comparisons: int) -> Effect:
+def _over_seeds(pairs: Sequence[Pair], metric: Metric) -> Effect:
     name = metric.name
     before, after = zip(*(pair.values(name) for pair in pairs), strict=True)
-    if not any(pair.measured(name, all) for pair in pairs):
+    measured = [pair for pair in pairs if pair.measured(name, all)]
+    if not measured:
         return Effect(metric, sum(before) / len(pairs), sum(after) / len(pairs), math.nan)
-    effect = over_seeds(metric, before, after, comparisons=comparisons)
+    effect = over_seeds(metric, before, after)
     if name in TOTALS or (effect.is_negligible and all(pair.scores_same_model(name) for pair in pairs)):
         return effect
-    if pairs[0].is_scored_alike_by_all_seeds(name):
-        return with_least_error(effect, pairs[0].shared_error(effect), comparisons)
-    # On few samples, different models can differ by the same amount for every seed.
-    return replace(effect, margin=pairs[0].effect(metric, comparisons).margin) if effect.is_exact else effect
+    # However well a few seeds agree, that may be the luck of the held-out samples.
+    error = float(np.nan_to_num(_error_of_mean(measured, metric)))
+    effect = with_least_error(effect, error)
+    if len(measured) < 2:
+        return effect
+    return with_agreement(effect, [pair.effect(metric) for pair in measured], quantile(math.inf) * error)
+
+
+def _error_of_mean(pairs: Sequence[Pair], metric: Metric) -> float:
+    """The sampling error of the mean difference. More seeds reduce it less if they share the samples."""
+    errors = [pair.error(metric) for pair in pairs]
+    if not pairs[0].is_scored_alike_by_all_seeds(metric.name):
+        return math.hypot(*errors) / len(pairs)
+    influences = [each for pair in pairs if (each := pair.influences(metric.name))]
+    return pairs[0].widening * paired_error(influences) if len(influences) == len(pairs) else fmean(errors)
 
 
 def _count_notes(before: Record, after: Record) -> Iterator[str]:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from textwrap import fill
 from typing import TYPE_CHECKING
 
 from ...core.spec.guarantee import Guarantee, with_trust
 from ...drawing.html_table import html_table, tag
+from ..report.run_metrics import TOTALS
 from .rule import Effect, Verdict
 
 if TYPE_CHECKING:
@@ -36,6 +37,7 @@ class Difference:
         constant: For each side, how its model resembles a constant prediction, or "".
         guarantees: The differential privacy of each side, or None.
         notes: Sentences that qualify the verdicts.
+        findings: Clauses on what no single metric shows, such as a changed kind of disparity.
     """
 
     changes: Mapping[str, tuple[str, str]]
@@ -49,6 +51,7 @@ class Difference:
     constant: tuple[str, str]
     guarantees: tuple[Guarantee | None, Guarantee | None]
     notes: tuple[str, ...]
+    findings: tuple[str, ...] = ()
 
     @property
     def verdicts(self) -> dict[str, Verdict | None]:
@@ -56,10 +59,10 @@ class Difference:
         return {name: None if name in self.withheld else effect.verdict for name, effect in self.effects.items()}
 
     def table(self, formatted: bool = False) -> pd.DataFrame:
-        """One row for each metric, beginning with the one that the change aims at.
+        """One row for each metric, beginning with the one that the change aims at. Printing shows only some.
 
         Args:
-            formatted: Return the text that is printed, with fractions in percent.
+            formatted: Return text as it is printed, with fractions in percent.
 
         Returns:
             A data frame, indexed by metric, with `before`, `after`, their `difference`, the `low` and `high` ends of
@@ -69,7 +72,7 @@ class Difference:
         import pandas as pd
 
         if formatted:
-            return pd.DataFrame(self._cells(), columns=HEADERS)
+            return pd.DataFrame(self._cells(self.effects), columns=HEADERS)
         verdicts = self.verdicts
         rows = [
             (name, e.before, e.after, e.difference, e.low, e.high, verdicts[name], self.withheld.get(name, ""))
@@ -78,7 +81,7 @@ class Difference:
         return pd.DataFrame(rows, columns=COLUMNS).set_index("metric")
 
     def __repr__(self) -> str:
-        rows = [HEADERS, *self._cells()] if self.effects else []
+        rows = [HEADERS, *self._cells(self._printed)] if self.effects else []
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
         lines = []
         for label, *numbers, verdict in rows:
@@ -90,15 +93,16 @@ class Difference:
     def _repr_html_(self) -> str:
         above = [tag("p", text) for text in self._heading()]
         below = tag("p", tag("small", " ".join(self._footnotes())))
-        return str(tag("div", *above, html_table(HEADERS, self._cells()), below, style="max-width:52rem"))
+        return str(tag("div", *above, html_table(HEADERS, self._cells(self._printed)), below, style="max-width:52rem"))
 
     def _heading(self) -> list[str]:
         changes = [f"Changed {path}: {before} → {after}" for path, (before, after) in self.changes.items()]
         texts = changes or ["No setting was found to differ."]
         if self.obstacle:
             return [*texts, f"No verdict. {self.obstacle}"]
-        findings = zip(("first", "second"), self.constant, strict=True)
-        return [*texts, *(f"The {side} model {finding}." for side, finding in findings if finding)]
+        sides = zip(("first", "second"), self.constant, strict=True)
+        texts += [f"The {side} model {finding}." for side, finding in sides if finding]
+        return [*texts, *(f"With this change, {finding}." for finding in self.findings)]
 
     def _footnotes(self) -> list[str]:
         if self.obstacle:
@@ -114,11 +118,18 @@ class Difference:
         mechanisms = dict.fromkeys(with_trust(each.mechanism) for each in self.guarantees if each)
         if len(mechanisms) > 1 and len({each.unit for each in self.guarantees if each}) == 1:
             privacy.append(f"The mechanism is {', and then '.join(mechanisms)}.")
-        return [basis, *privacy, *self.notes]
+        omitted = len(self.effects) - len(self._printed)
+        others = [f"No other metric has clearly changed; .table() has all {len(self.effects)}."] if omitted else []
+        return [*others, basis, *privacy, *self.notes]
 
-    def _cells(self) -> list[tuple[str, ...]]:
+    @property
+    def _printed(self) -> list[str]:
+        """The leading metrics, the costs, and whatever else has clearly changed."""
+        return [name for name, effect in self.effects.items() if name in (*self.leading, *TOTALS) or effect.direction]
+
+    def _cells(self, names: Iterable[str]) -> list[tuple[str, ...]]:
         verdicts = self.verdicts
-        return [(*_texts(effect), verdicts[name] or "–") for name, effect in self.effects.items()]
+        return [(*_texts(self.effects[name]), verdicts[name] or "–") for name in names]
 
 
 def _texts(effect: Effect) -> tuple[str, ...]:

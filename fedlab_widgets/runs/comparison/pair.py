@@ -12,12 +12,14 @@ from ...core.data.metrics import NOISE_MARGIN
 from ...core.events import Evaluated
 from ...disparity.gap_sources import GapSource
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
-from ..report.run_metrics import DISPARITIES, GAPS, HELD_OUT_BALANCED, TEST_BALANCED, TOTALS, Metric, describe
+from ..report.run_metrics import GAPS, HELD_OUT_BALANCED, TEST_BALANCED, TOTALS, Metric, describe
+from ..report.wider_intervals import design_effect
+from .influence import Influence, client_influences, influence, paired_error
 from .record import Curve, Record
 from .rule import RECENT, Effect, of_single_runs, of_totals, shows_variation, with_sign_test
 from .same_groups import on_same_groups
-from .same_samples import mismatch_of_test_sets, same_clients, same_features
-from .sampling_error import OF_GROUPS, client_scores, least_error, sampling_error
+from .same_samples import mismatch_of_test_sets, same_clients
+from .sampling_error import OF_GROUPS, client_scores, sampling_error
 
 ON_GAP_SAMPLES = (*GAPS, *OF_GROUPS, HELD_OUT_BALANCED)
 ROUNDING = 1e-4  # the relative difference up to which two runs' losses are those of the same model
@@ -44,6 +46,7 @@ class Pair:
             last = max((number for number in common if round is None or number <= round), default=0)
             self.rounds = last, last
         self.before, self.after, self.unshared_groups = on_same_groups(before, after, self.rounds)
+        self._influences: dict[str, tuple[Influence, Influence] | None] = {}
 
     @cached_property
     def test_mismatch(self) -> str:
@@ -78,7 +81,7 @@ class Pair:
         """Whether there are enough earlier evaluations of a metric to estimate its variation between rounds."""
         return shows_variation(*self._series(name))
 
-    def effect(self, metric: Metric, comparisons: int = 1) -> Effect:
+    def effect(self, metric: Metric) -> Effect:
         """A metric's difference, with the interval for single runs."""
         name = metric.name
         first, second = self.values(name)
@@ -88,7 +91,32 @@ class Pair:
             return Effect(metric, first, second, 0.0)
         if name in TOTALS:
             return of_totals(metric, *self._series(name))
-        return of_single_runs(metric, *self._series(name), self._errors(metric), self._is_correlated(name), comparisons)
+        return of_single_runs(metric, *self._series(name), self.error(metric))
+
+    def error(self, metric: Metric) -> float:
+        """The sampling error of a difference. Without each sample's result, the runs' errors count as independent."""
+        if influences := self.influences(metric.name):
+            return self.widening * paired_error([influences])
+        sides = zip((self.before, self.after), self.rounds, strict=True)
+        return math.hypot(*(sampling_error(record, metric, round) for record, round in sides))
+
+    def influences(self, name: str) -> tuple[Influence, Influence] | None:
+        """What each sample adds to a metric in the two runs, if both have recorded that."""
+        if name not in self._influences:
+            first = influence(self.before, name, self.rounds[0])
+            second = first and influence(self.after, name, self.rounds[1])
+            if second and name in (*ON_GAP_SAMPLES, *ACROSS_CLIENTS) and not self._has_same_samples(name):
+                second = second.on_other_samples()
+            self._influences[name] = (first, second) if first and second else None
+        return self._influences[name]
+
+    @property
+    def widening(self) -> float:
+        """The factor on an error from single samples, if an ID has several."""
+        return math.sqrt(max(design_effect(record.start) for record in (self.before, self.after)))
+
+    def _has_same_samples(self, name: str) -> bool:
+        return self.has_same_gap_samples if name in ON_GAP_SAMPLES else self.has_same_clients
 
     def is_scored_alike_by_all_seeds(self, name: str) -> bool:
         """Whether a metric is measured on samples that no seed changes: the test set, or the user's validation set."""
@@ -101,15 +129,6 @@ class Pair:
         on_test_set = (*record.directions, "accuracy", "loss", "attack_success", TEST_BALANCED)
         return name in on_test_set and record.start.test_rows > 0
 
-    def shared_error(self, effect: Effect) -> float:
-        """The sampling error of a difference that more seeds do not reduce, if they share the samples."""
-        if not same_features(self.before, self.after):
-            return float(np.nan_to_num(math.hypot(*self._errors(effect.metric))))
-        return least_error(self.after, effect, self.rounds[1])
-
-    def _errors(self, metric: Metric) -> tuple[float, float]:
-        return sampling_error(self.before, metric, self.rounds[0]), sampling_error(self.after, metric, self.rounds[1])
-
     def client_effects(self) -> dict[int, Effect]:
         """By ID, each client's change in the primary metric; none unless they are the same clients.
 
@@ -121,11 +140,15 @@ class Pair:
         first, second = client_scores(self.before, self.rounds[0]), client_scores(self.after, self.rounds[1])
         clients = [client for client in first if client in second]
         samples = {client["client"]: client.get("held_out") or 1 for client in self.after.start.clients}
+        has_samples = self.rounds == (self.before.round_of_samples, self.after.round_of_samples)
+        before, after = (client_influences(record) if has_samples else {} for record in (self.before, self.after))
         effects = {}
         for client in clients:
             series = _aligned(self.before.client_curves[client], self.after.client_curves[client], self.rounds)
-            errors = first[client][1], second[client][1]
-            effects[client] = of_single_runs(metric, *series, errors, comparisons=len(clients))
+            error = math.hypot(first[client][1], second[client][1])
+            if client in before and client in after:
+                error = self.widening * paired_error([(before[client], after[client])])
+            effects[client] = of_single_runs(metric, *series, error, comparisons=len(clients))
             if self.after.metric.is_class_accuracy:
                 effects[client] = with_sign_test(effects[client], samples[client], len(clients))
         return effects
@@ -157,14 +180,13 @@ class Pair:
     def _has_noisy_counts(self) -> bool:
         return any(record.curve(record.metric.name + NOISE_MARGIN) for record in (self.before, self.after))
 
-    def _is_correlated(self, name: str) -> bool:
-        if not same_features(self.before, self.after) or self._has_noisy_counts:
-            return False
-        if name in ("worst_client", "best_client"):  # in the other run, it may be another client
-            return False
-        if name in ON_GAP_SAMPLES:
-            return self.has_same_gap_samples
-        return self.has_same_clients or name not in DISPARITIES
+    def curves(self, name: str) -> tuple[Curve, Curve]:
+        """A metric of both runs, up to the compared rounds."""
+        first, second = (
+            {round: value for round, value in record.curve(name).items() if round <= last}
+            for record, last in zip((self.before, self.after), self.rounds, strict=True)
+        )
+        return first, second
 
     def _rounds_of(self, name: str) -> tuple[int, int]:
         """Costs cover all rounds, because selecting a model needed them all."""

@@ -16,6 +16,7 @@ from ...core.data.headline import Headline
 from ...core.data.metrics import direction_of
 from ...core.errors import BadInput
 from ...core.events import Evaluated, Event, Failed, RoundEnded, Started, Stopped, evaluation_at_stop
+from ...core.sample_results import Columns, unpack_columns
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import Part, parts_in
 from ...disparity.group_gaps import Rate, tiny_groups
@@ -51,6 +52,7 @@ class Record:
         end = next(event for event in reversed(events) if isinstance(event, (Started, Stopped, Failed)))
         self.finished = isinstance(end, Stopped) and end.reason == "finished"
         self.failed = isinstance(end, Failed)
+        self._packed_samples = end.samples if isinstance(end, Stopped) and isinstance(end.samples, dict) else {}
 
     @classmethod
     def of(cls, run: StoredRun) -> Record:
@@ -81,6 +83,17 @@ class Record:
             if isinstance(event, Evaluated):
                 found.setdefault(event.round, event)
         return found
+
+    @property
+    def round_of_samples(self) -> int:
+        """The round whose model has a result for each held-out sample; -1 if there is none."""
+        round = self._packed_samples.get("round")
+        return round if isinstance(round, int) and round in self.evaluations else -1
+
+    @cached_property
+    def samples(self) -> dict[str, Columns]:
+        """These results, of the "test" and the "validation" samples."""
+        return {on: unpack_columns(self._packed_samples.get(on)) for on in ("test", "validation")}
 
     @cached_property
     def headlines(self) -> list[Headline]:

@@ -24,9 +24,6 @@ RECENT = 10  # evaluations from which the variation between rounds is estimated
 MIN_EVALUATIONS = 4  # with fewer, it cannot be told from a trend
 MIN_STEADY = 7  # evaluations; with fewer, noise alone too often puts the same run ahead in all of them
 SETTLED = 3  # the last evaluations, whose range shows how much a short run's lead still moves
-# Two models err on mostly the same samples. Runs do not record on which, so a cautious correlation is assumed.
-CORRELATION = 0.5
-FAR_APART = 10.0  # the ratio from which two errors are also compared by their logarithms
 UNLIMITED = -math.inf, math.inf
 
 
@@ -140,11 +137,6 @@ def over_seeds(
     differences = second - first
     margin = quantile(seeds - 1, comparisons) * differences.std(ddof=1) / math.sqrt(seeds)
     effect = Effect(metric, *means, float(margin))
-    if _is_far_apart(effect, first, second):
-        logarithms = over_seeds(
-            replace(metric, higher_is_better=None), np.log(first), np.log(second), None, comparisons
-        )
-        effect = _with_least_ratio(effect, logarithms)
     return (
         with_least_error(effect, least_sampling_error(effect.difference, samples), comparisons) if samples else effect
     )
@@ -155,22 +147,38 @@ def with_least_error(effect: Effect, error: float, comparisons: int = 1) -> Effe
     return replace(effect, margin=float(np.maximum(effect.margin, quantile(math.inf, comparisons) * error)))
 
 
-def of_single_runs(
-    metric: Metric,
-    before: Values,
-    after: Values,
-    errors: tuple[float, float],
-    correlated: bool = True,
-    comparisons: int = 1,
-) -> Effect:
+def with_agreement(effect: Effect, by_seed: Sequence[Effect], sampling_margin: float = 0.0) -> Effect:
+    """If one result leads with every seed, and clearly with most, its least lead is a limit.
+
+    The t interval of a few seeds grows with an effect that varies, and so could hide a collapse in every one of them.
+    """
+    if 2 * sum(bool(each.direction) for each in by_seed) <= len(by_seed):
+        return effect
+    differences = np.array([each.difference for each in by_seed])
+    return replace(effect, limits=_least_lead(differences, effect.difference, sampling_margin))
+
+
+def _least_lead(differences: np.ndarray, lead: float, margin: float) -> tuple[float, float]:
+    """The limits of a `lead` with this margin, if all the differences have its sign.
+
+    The least difference gets the same relative margin, because sampling error shrinks with it, as when a loss explodes.
+    """
+    if not margin < abs(lead) < math.inf:
+        return UNLIMITED
+    certain = 1 - margin / abs(lead)
+    if differences.min() > 0:
+        return float(differences.min() * certain), math.inf
+    return (-math.inf, float(differences.max() * certain)) if differences.max() < 0 else UNLIMITED
+
+
+def of_single_runs(metric: Metric, before: Values, after: Values, error: float, comparisons: int = 1) -> Effect:
     """Compare two single runs, allowing for sampling error and for the variation between rounds.
 
     Args:
         metric: What the values measure.
         before: The first run's evaluations, up to the one that is compared.
         after: The second run's. The two are aligned at their ends.
-        errors: The standard errors of the two compared values.
-        correlated: Whether both saw the same features of the same samples, so that their errors partly cancel.
+        error: The sampling error of the last difference.
         comparisons: As in `over_seeds`.
 
     Returns:
@@ -178,11 +186,9 @@ def of_single_runs(
 
     Example:
         >>> from fedlab_widgets.runs.report.run_metrics import describe
-        >>> of_single_runs(describe("parity_gap"), [0.17] * 8, [0.17] * 7 + [0.01], (0.01, 0.01)).verdict
+        >>> of_single_runs(describe("parity_gap"), [0.17] * 8, [0.17] * 7 + [0.01], 0.01).verdict
         'better'
     """
-    covariance = CORRELATION * errors[0] * errors[1] if correlated else 0.0
-    error = math.sqrt(errors[0] ** 2 + errors[1] ** 2 - 2 * covariance)
     differences = _differences(before, after)
     # The last evaluation is left out, or the effect of post-processing would count as noise.
     earlier = differences[:-1]
@@ -191,33 +197,7 @@ def of_single_runs(
     deviation, degrees = _variation(earlier[-window:])
     sampling_margin = quantile(math.inf, comparisons) * error
     margin = math.hypot(sampling_margin, quantile(degrees, comparisons) * deviation)
-    effect = Effect(metric, float(before[-1]), float(after[-1]), margin, _limits(differences, sampling_margin))
-    if not _is_far_apart(effect, before, after):
-        return effect
-    relative = errors[0] / effect.before, errors[1] / effect.after
-    if not max(relative) <= 0.5:  # as with under four samples, whose error may be near zero by chance
-        return effect
-    undirected = replace(metric, higher_is_better=None)
-    return _with_least_ratio(
-        effect, of_single_runs(undirected, np.log(before), np.log(after), relative, False, comparisons)
-    )
-
-
-def _is_far_apart(effect: Effect, before: Values, after: Values) -> bool:
-    """Whether an undecided error has exploded. Its margin then grows with it, and could hide any ratio."""
-    low, high = sorted((effect.before, effect.after))
-    is_error = effect.metric.higher_is_better is False and not effect.metric.unit
-    are_positive = all(0 < value < math.inf for value in (*before, *after))
-    return is_error and are_positive and high > FAR_APART * low and not effect.direction
-
-
-def _with_least_ratio(effect: Effect, logarithms: Effect) -> Effect:
-    """The effect, whose interval ends at the smallest ratio that the logarithms' interval allows."""
-    if logarithms.low > 0 and effect.difference > 0:
-        return replace(effect, limits=(min(effect.before * math.expm1(logarithms.low), effect.difference), math.inf))
-    if logarithms.high < 0 and effect.difference < 0:
-        return replace(effect, limits=(-math.inf, max(-effect.after * math.expm1(-logarithms.high), effect.difference)))
-    return effect
+    return Effect(metric, float(before[-1]), float(after[-1]), margin, _limits(differences, sampling_margin))
 
 
 def shows_variation(before: Values, after: Values) -> bool:
@@ -237,7 +217,7 @@ def _differences(before: Values, after: Values) -> np.ndarray:
 
 
 def _limits(differences: np.ndarray, sampling_margin: float) -> tuple[float, float]:
-    """If one run leads beyond sampling error in each of the last evaluations, its smallest lead is a limit.
+    """If one run leads in each of the last evaluations, and ends beyond sampling error, its least lead is a limit.
 
     A model can swing by ten points, or still be learning fast, and yet never come near the other one.
     """
@@ -246,9 +226,7 @@ def _limits(differences: np.ndarray, sampling_margin: float) -> tuple[float, flo
     margin = sampling_margin
     if len(differences) < MIN_STEADY:  # then the lead must also have settled
         margin += float(np.ptp(differences[-SETTLED:]))
-    recent = differences[-RECENT - 1 :]
-    low, high = float(recent.min()) - margin, float(recent.max()) + margin
-    return low if low > 0 else -math.inf, high if high < 0 else math.inf
+    return _least_lead(differences[-RECENT - 1 :], differences[-1], margin)
 
 
 def _variation(values: np.ndarray) -> tuple[float, float]:

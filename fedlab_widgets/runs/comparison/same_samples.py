@@ -37,12 +37,6 @@ def same_clients(first: Record, second: Record, rounds: tuple[int, int]) -> bool
     )
 
 
-def same_features(first: Record, second: Record) -> bool:
-    """Whether two models saw the same features, as far as that is recorded. Otherwise they err on other samples."""
-    signatures = [record.start.settings.get("held_out", {}).get("test", {}) for record in (first, second)]
-    return len({signature["all_features"] for signature in signatures if "all_features" in signature}) < 2
-
-
 def _clients(record: Record) -> list[tuple[int, int]]:
     return [(client["client"], client["held_out"]) for client in record.start.clients]
 

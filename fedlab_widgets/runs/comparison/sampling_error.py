@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from statistics import harmonic_mean
 
 import numpy as np
 
@@ -22,7 +21,7 @@ from ..report.primary_metric import client_values
 from ..report.run_metrics import BALANCED, GAPS, IN_BITS, Metric
 from ..report.wider_intervals import design_effect
 from .record import Record
-from .rule import Effect, least_sampling_error, quantile
+from .rule import quantile
 
 OF_GROUPS = ("worst_group", "group_gap")
 
@@ -60,39 +59,6 @@ def _without_noise(record: Record, metric: Metric, round: int) -> float:
     if metric.unit:
         return binomial_error(value, start.test_rows)
     return _score_error(record, name, value, start.test_rows, _class_sizes(record))
-
-
-def least_error(record: Record, effect: Effect, round: int) -> float:
-    """`least_sampling_error` for any metric of samples. A loss's change is taken as a fraction of the larger loss."""
-    name = effect.metric.name
-    samples = _deciding_samples(record, name, round) / design_effect(record.start)
-    if not samples:
-        return 0.0
-    if effect.metric.unit:
-        return least_sampling_error(effect.difference, samples)
-    scored = record.metric.name if name in (*ACROSS_CLIENTS, *OF_GROUPS) else name
-    if is_fraction(record, scored, max(effect.before, effect.after)):
-        share = _effective_share(record, scored, _class_sizes(record))
-        return least_sampling_error(effect.difference, samples * share)
-    loss = max(_as_loss(record, scored, value) for value in (effect.before, effect.after))
-    return loss * least_sampling_error(effect.difference / loss, samples) if loss else 0.0
-
-
-def _deciding_samples(record: Record, name: str, round: int) -> float:
-    """The number of samples whose plain mean would be as precise as a metric; 0 if it is unknown."""
-    if name in GAPS:
-        rates = _gap_rates(record, name, round)
-        return harmonic_mean([rate.n for rate in rates]) / 2 if rates else 0.0
-    if name in BALANCED:
-        sizes = [recall.n for recall in record.recalls(name, round)]
-        return len(sizes) * harmonic_mean(sizes or [0])
-    if name in OF_GROUPS:
-        return min((size for _, size in _group_scores(record, round)), default=0)
-    if name in ACROSS_CLIENTS:
-        sizes = [client["held_out"] for client in record.start.clients if client["held_out"]]
-        averaged = len(sizes) if name == "mean_client" else 1
-        return averaged * harmonic_mean(sizes or [0])
-    return record.start.test_rows
 
 
 def is_fraction(record: Record, name: str, value: float) -> bool:
@@ -194,21 +160,21 @@ def _gap_error(rates: Sequence[Rate]) -> float:
     return math.hypot(*(binomial_error(rate.rate, rate.n) for rate in rates)) if rates else math.nan
 
 
-def _group_scores(record: Record, round: int) -> list[tuple[float, int]]:
-    """The primary metric and the number of samples of each group that is compared."""
+def group_scores(record: Record, round: int) -> dict[str, tuple[float, int]]:
+    """By name, the primary metric and the number of samples of each group that is compared."""
     event = record.evaluations.get(round)
     if event is None:
-        return []
+        return {}
     if not event.by_group:
-        return [(rate.rate, rate.n) for rate in record.group_accuracies(round)]
+        return {rate.group: (rate.rate, rate.n) for rate in record.group_accuracies(round)}
     sizes = dict(zip(record.start.groups, group_sizes(event), strict=False))
-    return [(value, sizes[group]) for group, value in compared_groups(event).items() if group in sizes]
+    return {group: (value, sizes[group]) for group, value in compared_groups(event).items() if group in sizes}
 
 
 def _group_error(record: Record, name: str, round: int) -> float:
     scores = [
         (value, _score_error(record, record.metric.name, value, size, _class_sizes(record)))
-        for value, size in _group_scores(record, round)
+        for value, size in group_scores(record, round).values()
     ]
     if not scores:
         return math.nan

@@ -238,7 +238,7 @@ def _taken(old: np.ndarray, new: np.ndarray, good: int) -> tuple[float, float] |
     before, after = (table[..., good].sum((0, 2)) for table in (old, new))
     shares = [_share(int(n.sum()), int(got.sum())) for got in (before, after)]
     (first, second), errors = zip(*map(_estimate, shares), strict=True)
-    fell = of_single_runs(describe("selection_rate"), [first], [second], errors).direction < 0
+    fell = of_single_runs(describe("selection_rate"), [first], [second], math.hypot(*errors)).direction < 0
     return (shares[0].value, shares[1].value) if (after < before)[n > 0].all() and fell else None
 
 
@@ -287,8 +287,7 @@ def _is_clear(metric: str, before: StoredRun | None, after: StoredRun,
         return False
     first, second = (np.array([estimate(counts) for _, counts in [*recorded(run)][-RECENT - 1:]])
                      for run in (before, after))
-    change = of_single_runs(describe(metric), first[:, 0], second[:, 0], (first[-1, 1], second[-1, 1]),
-                            correlated=metric != "worst_client")
+    change = of_single_runs(describe(metric), first[:, 0], second[:, 0], math.hypot(first[-1, 1], second[-1, 1]))
     return bool(change.direction)
 
 

@@ -21,6 +21,7 @@ from ...experiments.methods.algorithm import Algorithm
 from ...experiments.methods.swap import METHOD
 from ...experiments.paths import has_path
 from ...runs.run import Run
+from ..run_scores import CONSTANT, run_scores, scored
 from ..sweep import run_sweep
 from ..sweep_grid import Grid, slug, up_to_date
 from ..sweep_methods import changed
@@ -29,7 +30,6 @@ from ..sweep_results import Sweep
 from ..sweep_tuning import EDGE
 from .departures import observed_departures, planned_departures
 from .problems import Challenge, digest
-from .scores import CONSTANT, run_scores, scored
 from .tuning import WorstCaseSearch
 
 ATTACK = "attack"

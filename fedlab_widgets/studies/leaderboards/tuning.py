@@ -11,10 +11,10 @@ from ...experiments.experiment import Experiment
 from ...parts.evaluate.accuracy import Accuracy
 from ...runs.report.headline_metric import PERSONAL
 from ...runs.run import Run
+from ..run_scores import run_scores, scored
 from ..sweep_grid import Grid
 from ..sweep_table import Names
 from ..sweep_tuning import Rows, Search, Train
-from .scores import run_scores, scored
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -30,6 +30,10 @@ class WorstCaseSearch(Search):
     @staticmethod
     def trial_of(e: Experiment, select: bool) -> Experiment:
         return e.changed(**{"evaluate.readings": (Accuracy(),)})
+
+    @staticmethod
+    def with_last_rounds(trial: Experiment) -> Experiment:
+        return trial  # a challenge chooses the rounds that count
 
     def trained(self, trials: Grid, train: Train) -> Rows:
         first = next(iter(self.candidates))[:-1]

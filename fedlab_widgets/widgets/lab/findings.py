@@ -60,8 +60,8 @@ class Findings:
         effects = {}
         for client in clients:
             (first, first_error), (second, second_error) = before[client], after[client]
-            errors = first_error, second_error
-            effects[client] = of_single_runs(describe("parity_gap"), first, second, errors, comparisons=len(clients))
+            error = math.hypot(first_error, second_error)
+            effects[client] = of_single_runs(describe("parity_gap"), first, second, error, comparisons=len(clients))
         return effects
 
 

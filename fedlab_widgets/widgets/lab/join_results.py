@@ -9,7 +9,6 @@ from ...disparity.group_gaps import Rate, wilson
 from ...runs.comparison.pair import Pair
 from ...runs.comparison.record import Record
 from ...runs.comparison.rule import Effect, of_single_runs, quantile, with_sign_test
-from ...runs.comparison.same_samples import same_features
 from ...runs.comparison.sampling_error import client_scores, error_on_test_set, is_fraction
 from ...runs.report.run_metrics import describe
 from ...runs.report.wider_intervals import design_effect
@@ -96,8 +95,7 @@ def _effect_on_test_set(outcomes: Outcomes, client: int) -> Effect:
         describe(record.metric.name, record.metric),
         before=[alone] * len(series),
         after=series,
-        errors=(error_on_test_set(record, alone), error_on_test_set(record, federated)),
-        correlated=same_features(outcomes.alone.record, record),
+        error=math.hypot(error_on_test_set(record, alone), error_on_test_set(record, federated)),
         comparisons=clients,
     )
     return with_sign_test(effect, record.start.test_rows, clients) if record.metric.is_class_accuracy else effect

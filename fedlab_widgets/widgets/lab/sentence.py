@@ -11,6 +11,7 @@ from ...core.language import language, numerals, translate
 from ...core.spec.guarantee import Guarantee
 from ...disparity.criteria import CRITERIA
 from ...drawing.numbers import number
+from ...runs.comparison.beyond_final_values import ROUNDS_TO_TARGET
 from ...runs.comparison.difference import Difference
 from ...runs.comparison.record import Record
 from ...runs.comparison.rule import Effect
@@ -60,6 +61,7 @@ def sentence(difference: Difference, run: Record, criterion: str = "parity", als
     clauses = [
         *(_one_sided_clause(difference.effects[name], run) for name in one_sided),
         *_constant_clauses(difference),
+        *(Clause("", finding, is_finding=True) for finding in difference.findings),
         *(_clause(difference, name, run) for name in shared),
     ]
     if difference.constant[1] or _attack_persists(difference, run):
@@ -81,7 +83,9 @@ def _stated_metrics(difference: Difference, criterion: str, also: Collection[str
     further = [name for name in candidates if verdicts.get(name) in ("better", "worse")]
     if "epsilon" in difference.withheld:  # another protected unit is a change, although neither is better
         further.append("epsilon")
-    names = [name for name in dict.fromkeys([*difference.leading, *also, *further]) if name in effects]
+    names = [
+        name for name in dict.fromkeys([ROUNDS_TO_TARGET, *difference.leading, *also, *further]) if name in effects
+    ]
     # A personalised model is not meant for the global test set.
     return [name for name in names if effects[name].metric.about != ON_TEST_SET]
 

@@ -1,14 +1,14 @@
-"""What a leaderboard reads from a finished run."""
+"""What a leaderboard and tuning read from a finished run."""
 
 from __future__ import annotations
 
 import math
 from statistics import fmean
 
-from ...core.events import Evaluated, Started
-from ...core.spec.part import parts_in
-from ...runs.report.run_metrics import TOTALS
-from ...runs.run import Run
+from ..core.events import Evaluated, Started
+from ..core.spec.part import parts_in
+from ..runs.report.run_metrics import TOTALS
+from ..runs.run import Run
 
 CONSTANT = "constant_accuracy"
 

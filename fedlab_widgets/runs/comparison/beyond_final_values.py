@@ -1,0 +1,85 @@
+"""What the final values of the metrics do not show: slower convergence, another kind of disparity, a backdoor."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from ...core.language import numerals, translate
+from ...disparity.explanation import MARGIN
+from ...parts.evaluate.decomposition import ATOMS
+from ..report.run_metrics import Metric, column_of
+from .pair import Pair
+from .record import Curve, Record
+from .rule import MIN_EVALUATIONS, Effect, over_seeds, with_agreement
+
+ROUNDS_TO_TARGET = "rounds_to_target"
+LEAST_SLOWDOWN = 1.5  # the ratio of rounds from which convergence is worth a mention
+WORKING_ATTACK = 0.5  # its success rate
+
+
+def convergence(pairs: Sequence[Pair], quality: Effect) -> Effect | None:
+    """The rounds until the worst final score is first reached, if they clearly differ although that score does not."""
+    metric = quality.metric
+    curves = [pair.curves(metric.name) for pair in pairs]
+    is_comparable = all(len(first) > MIN_EVALUATIONS and first.keys() == second.keys() for first, second in curves)
+    if quality.direction or metric.higher_is_better is None or not is_comparable:
+        return None
+    sign = 1 if metric.higher_is_better else -1
+    target = sign * min(sign * value for pair in pairs for value in pair.values(metric.name))
+    value = translate("{share:.1f}%", share=100 * target) if metric.unit == "%" else numerals(metric.format(target))
+    rounds = Metric(ROUNDS_TO_TARGET, translate("Rounds to reach {value}", value=value), higher_is_better=False)
+
+    by_seed = []
+    for pair, both in zip(pairs, curves, strict=True):
+        # A run may have been as good earlier, by as much as a difference in the score is uncertain.
+        nearly = target - sign * max(pair.effect(metric).margin, quality.tolerance)
+        before, after = (_first_round(curve, target, sign) for curve in both)
+        early_before, early_after = (_first_round(curve, nearly, sign) for curve in both)
+        limits = early_after - before, after - early_before
+        by_seed.append(Effect(rounds, before, after, limits[1] - limits[0], limits))
+    effect = by_seed[0]
+    if len(by_seed) > 1:
+        effect = over_seeds(rounds, [each.before for each in by_seed], [each.after for each in by_seed])
+        effect = with_agreement(replace(effect, margin=max(effect.margin, 1)), by_seed)
+    fewer, more = sorted((effect.before, effect.after))
+    return effect if effect.direction and more >= LEAST_SLOWDOWN * fewer else None
+
+
+def _first_round(curve: Curve, target: float, sign: int) -> float:
+    return next((round for round, value in curve.items() if sign * value >= sign * target), math.nan)
+
+
+def findings(pairs: Sequence[Pair], has_constant_model: bool) -> Iterator[str]:
+    """Clauses on a changed kind of disparity, and on an attack that succeeds."""
+    before = _usual_kind([_kind_of_disparity(pair.before, pair.rounds[0]) for pair in pairs])
+    after = _usual_kind([_kind_of_disparity(pair.after, pair.rounds[1]) for pair in pairs])
+    if before and after and before != after and not has_constant_model:
+        yield translate(
+            "the disparity turned from mostly {before} to mostly {after}",
+            before=translate(before),
+            after=translate(after),
+        )
+    attack = pairs[0].after.experiment and pairs[0].after.experiment.attack
+    if attack and (headline := attack.headline()) and headline.scale == "percent" and not headline.higher_is_better:
+        name = column_of(headline)
+        rates = [pair.values(name)[1] for pair in pairs]
+        if all(rate > WORKING_ATTACK for rate in rates):
+            yield translate("the attack works")
+
+
+def _kind_of_disparity(record: Record, round: int) -> str:
+    """The part of the decomposition that most clearly exceeds its null range; "" if none does."""
+    excesses = {}
+    for atom in ATOMS:
+        value, low, high = (record.value(atom + suffix, round) for suffix in ("", "_lo", "_hi"))
+        if value - high > MARGIN * (high - low):
+            excesses[atom] = value - high
+    return max(excesses, key=excesses.__getitem__, default="")
+
+
+def _usual_kind(by_seed: Sequence[str]) -> str:
+    kind, seeds = Counter(by_seed).most_common(1)[0]
+    return kind if 2 * seeds > len(by_seed) else ""
