@@ -58,9 +58,14 @@ def renamed(e: Experiment, new: Experiment) -> Experiment:
 
 
 def warn_about(e: Experiment, changes: Changes, new: Experiment) -> None:
-    """Warn if an edit has removed the method, or if a plain optimiser that was meant to remove it has no effect."""
+    """Warn if an edit has removed the method or a choice beside it, or if a plain optimiser has no effect."""
     if notice := removal(e, changes, new):
         warnings.warn(notice, stacklevel=3)
+    if METHOD in changes and not changes.keys() >= Experiment.model_fields.keys():
+        from .methods.removal import dropped_choices_notice
+
+        if notice := dropped_choices_notice(e, changes, new):
+            warnings.warn(notice, stacklevel=3)
     given = changes.get("local")
     is_optimiser = isinstance(given, Local) and in_setting(given)
     if is_optimiser and not in_setting(new.local) and new.local == e.local and METHOD not in changes:

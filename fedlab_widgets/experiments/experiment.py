@@ -268,7 +268,8 @@ class Experiment(Spec):
         """Return a copy with some settings changed. All changes are applied first, then validated together.
 
         Only the named settings change, and those that are "auto" follow the data. A new optimiser or model keeps the
-        method. If the method cannot train with it, a warning says that the method was removed.
+        method. If the method cannot train with it, a warning says that the method was removed. A new method replaces
+        the aggregator, codec and mitigations too, unless they are named; a warning says if you had chosen them.
 
         Args:
             **changes: New values by field name or dotted path. List items are addressed by index, as in

@@ -27,6 +27,7 @@ from ..disparity.predictions import Predictions
 from ..engine.execution.executors import Executor
 from ..engine.plan import begin
 from ..experiments.experiment import Experiment
+from .notices import Notices
 from .preparation import ready, reopened
 from .quick_try import cut, cut_branch
 from .replicates import run_seeds
@@ -101,6 +102,11 @@ class Run(StoredRun):
         from .report.notes import notes_of
 
         return notes_of(self)
+
+    @property
+    def warnings(self) -> list[str]:
+        """The warnings that the run gave before and while it trained, each once, with any advice."""
+        return [warning.text for warning in Notices(self.events).warnings]
 
     def predictions(self) -> Predictions:
         """The validation counts of `counts()`, with the names of groups and labels, for fairness analysis.
@@ -571,6 +577,8 @@ class Run(StoredRun):
         Returns:
             The recorded experiment with the user's objects, and the one to run: the same object unless extended.
         """
+        if strict:
+            self._require_recorded_model(objects)
         stored = self._folder.experiment()  # another object may have extended the run
         latest = self.experiment if self.experiment == stored else stored
         recorded = supplied(self._folder, latest, objects, strict)
@@ -622,6 +630,7 @@ class Run(StoredRun):
         from .branching import create, warn, with_changes
 
         check_callback(on_round)
+        self._require_recorded_model(changes)
         if round is None:
             round = len(StoredRun(self.path).rows)  # read anew: the run may have been continued
         round = cut_branch(round, self.experiment)

@@ -22,6 +22,7 @@ from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import custom_parts
 from ..engine.execution.executors import Executor
 from ..experiments.experiment import Experiment
+from ..runs.notices import topic
 from ..runs.parallel import Job
 from ..runs.progress import TimeLeft, runs_bar
 from ..runs.run import MANIFEST, Run
@@ -29,7 +30,7 @@ from ..runs.store.folder_lock import taking_turns, write_shared
 from .failures import failure_warnings
 from .sweep_grid import Grid
 from .sweep_manifest import Manifest, flattened
-from .sweep_record import Read, as_json, topic
+from .sweep_record import Read, as_json
 from .sweep_results import Sweep
 from .sweep_table import Names
 from .sweep_tuning import Search, share_of, tuned_paths

@@ -18,6 +18,7 @@ from ..core.errors import BadInput
 from ..core.spec.guarantee import with_trust
 from ..core.text import listed
 from ..experiments.experiment import Experiment
+from ..runs.notices import topic
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.run import MANIFEST, Run
 from ..runs.store.folder_lock import despite_stale_handles
@@ -25,7 +26,7 @@ from ..runs.store.run_folder import EVENTS, SPEC
 from .compare import SELECTED_MODELS
 from .sweep_automatic import automatic_notes, differing_values, mechanism_notes
 from .sweep_methods import METHOD
-from .sweep_record import ENDED, SELECTED, RunRecord, topic
+from .sweep_record import ENDED, SELECTED, RunRecord
 from .sweep_results import INCOMPLETE, Sweep
 from .sweep_table import MARK, Names
 from .sweep_tuning import Choices

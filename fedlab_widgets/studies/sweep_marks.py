@@ -104,7 +104,7 @@ def described(value: Any, path: str, varied: Collection[str]) -> str:
     fields = [f"{field_label(type(value), name, inline=True)} "
               + described(shown(inner, type(value), name), f"{path}.{name}", varied)
               for name, inner in value if inner is not None and f"{path}.{name}" not in varied
-              and (name in MAIN_FIELDS or f"{path}.{name}" == "partition.clients"
+              and (name in MAIN_FIELDS or f"{path}.{name}" == "partition.clients" or path == "schedule.sampler"
                    or inner != type(value).model_fields[name].default)]
     label = part_label(value) if isinstance(value, Part) else ""
     return f"{label} ({', '.join(fields)})" if fields else label

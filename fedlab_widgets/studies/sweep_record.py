@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import math
 import os
-import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cache
@@ -15,10 +14,10 @@ from pydantic import BaseModel
 
 from ..compat.full_text import full_text
 from ..compat.sweep_versions import ORIGIN, Origin
-from ..core.events import Warned
 from ..core.notes import Note
 from ..core.spec.guarantee import Caveat, Guarantee
 from ..drawing.chart import last_of
+from ..runs.notices import Notices, is_note
 from ..runs.privacy.privacy_guarantees import guarantee_notes
 from ..runs.report.run_metrics import NO_METRICS, TOTALS, Metric, _curves, curve, final_values, guarantee
 from ..runs.run import Run
@@ -55,10 +54,10 @@ class RunRecord(BaseModel):
     def of(cls, run: Run, read: Read | None = None) -> RunRecord:
         finished, spent, history = run.status == "finished", guarantee(run), run.history
         last = _reported(run) if finished else {}
-        warned = [event.mark for event in run.events if isinstance(event, Warned)]
+        notices = Notices(run.events)
         caveats = [f"has a caveat on ε ({kind})" for kind in spent.caveat_kinds] if spent else []
-        row = {"status": run.status, "reason": run.reason, "notes": len(warned),
-               "marks": (*filter(None, warned), *caveats), "warnings": _warnings(run), ORIGIN: Origin.of(run),
+        row = {"status": run.status, "reason": run.reason, "notes": len(notices.all),
+               "marks": (*notices.marks, *caveats), "warnings": _warnings(run), ORIGIN: Origin.of(run),
                **last, "round": len(history),
                **{name: float(history[name].sum()) for name in ("seconds", "simulated") if name in history},
                **(read(run) if read and finished else {})}
@@ -94,13 +93,8 @@ def _reported(run: Run) -> dict[str, Any]:
 
 
 def _warnings(run: Run) -> list[str]:
-    said = [Note(event.text) if event.note else event.text for event in run.events if isinstance(event, Warned)]
+    said = [Note(each.text) if is_note(each) else each.text for each in Notices(run.events).all]
     return [*said, *guarantee_notes(run)]
-
-
-def topic(warning: str) -> str:
-    """A warning without its numbers, in which seeds may differ."""
-    return re.sub(r"\d+([.,] ?\d+)*", "", warning)
 
 
 class RecordedComparison(Comparison):

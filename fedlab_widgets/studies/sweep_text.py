@@ -37,7 +37,15 @@ def sweep_text(sweep: Sweep) -> str:
 
 
 def _sentences(run: Run) -> list[str]:
-    return [*_setup(run, _started(run)), *_guarded(run, _started(run))]
+    lines = [*_setup(run, _started(run)), *_guarded(run, _started(run))]
+    return [sentence for line in lines for sentence in _without_sampling(line, run)]
+
+
+def _without_sampling(line: str, run: Run) -> list[str]:
+    """Who takes part becomes a sentence of its own, since methods share it although their training differs."""
+    sampling = f"In each round {run.experiment.as_it_works().schedule.phrase()}"
+    training = line.removeprefix(f"{sampling}; ")
+    return [line] if training == line else [f"{sampling}.", training[:1].upper() + training[1:]]
 
 
 def _started(run: Run) -> Started:

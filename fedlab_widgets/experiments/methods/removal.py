@@ -5,12 +5,15 @@ from __future__ import annotations
 from typing import Any
 
 from ...core.spec.part import Part, parts_in
+from ...core.text import listed
 from ..editing import Changes, lost_classes
 from ..experiment import Experiment
 from ..labels import value_label
 from ..paths import has_path, value_at
 from .algorithm import SHARED_SLOTS, as_method
 from .swap import has_default_name, name_for, separate
+
+CHOSEN_SLOTS = ("fairness", "encode", "aggregate")  # those of a method that users also choose beside one
 
 
 def removed_slots(e: Experiment, changes: Changes, new: Experiment) -> list[str]:
@@ -33,6 +36,25 @@ def removal_notice(e: Experiment, changes: Changes, new: Experiment) -> str:
         f"{as_method(e.method).label} was removed, because it cannot be kept with the new {values}. "
         f"The method is now {as_method(new.method).label}. To choose one yourself, change the method too."
     )
+
+
+def dropped_choices_notice(e: Experiment, changes: Changes, new: Experiment) -> str:
+    """A sentence on the user's aggregator, codec or mitigation that a new method has removed; "" if there is none.
+
+    FedAvg is how one asks for that, and a recipe's or a named method's own parts were no choice of the user's.
+    """
+    from ..recipes import BOOK  # imports every part
+
+    former, parts = as_method(e.method), as_method(new.method).parts
+    named = {path.partition(".")[0] for path in changes}
+    gone = former.parts.keys() - former.defined().keys() - parts.keys() - named
+    recipe = BOOK[e.name].experiment if e.name in BOOK else Experiment()
+    slots = [slot for slot in CHOSEN_SLOTS if slot in gone and getattr(e, slot) != getattr(recipe, slot)]
+    if not parts or not slots:
+        return ""
+    values = listed([f"{slot} = {getattr(e, slot)!r}" for slot in slots])
+    arguments = ", ".join(f"{slot}=experiment.{slot}" for slot in slots)
+    return f"The new method has removed {values}. To keep that, write changed(method=..., {arguments})."
 
 
 def name_after(e: Experiment, new: Experiment) -> str:

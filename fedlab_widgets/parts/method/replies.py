@@ -39,17 +39,26 @@ class ClientReply:
     Attributes:
         id: The client's ID.
         samples: The number of its training samples.
-        weight: Its aggregation weight; the weights of a round sum to 1.
+        weight: Its aggregation weight; the weights of a round sum to 1. It is read-only.
     """
 
     def __init__(self, world: Any = None, id: int = 0, packets: Mapping[str, Packet] = {}, weight: float = 1.0,
                  weights: Callable[[], Tensor] | None = None, *, server: MethodServer | None = None):
         if not isinstance(world, World):   # a hook passes its server, first or by name
             world = (server or world)._world
-        self.id, self.samples, self.weight = id, int(world.shards.train[id]), weight
+        self.id, self.samples, self._weight = id, int(world.shards.train[id]), weight
         self._world, self._weights = world, weights
         self._sent = Values(f"the reply of client {id}", "send it with client.send(name=value)",
                             {name: packet.opened(self._world.device, copy=False) for name, packet in packets.items()})
+
+    @property
+    def weight(self) -> float:
+        return self._weight
+
+    @weight.setter
+    def weight(self, value: float) -> None:
+        raise BadInput(f"reply.weight = {value!r:.40} would not change the model; to weight the clients yourself, "
+                       "define aggregate in your method")
 
     @cached_property
     def model(self) -> nn.Module:

@@ -14,6 +14,7 @@ from ...core.data.metrics import direction_of
 from ...core.events import Evaluated
 from ...core.language import translate
 from ...disparity.group_gaps import tiny_groups
+from ..notices import Notices
 from ..report.predictions import gap_population, group_counts, group_sizes
 from ..report.run_metrics import (
     BALANCED,
@@ -27,12 +28,11 @@ from ..report.run_metrics import (
     column_of,
     describe,
 )
-from ..report.shortfalls import marks
 from ..report.wider_intervals import design_effect
 from .beyond_final_values import ROUNDS_TO_TARGET, convergence, findings
 from .changes import aimed_metrics, changed_settings
 from .constant import likeness_to_constant
-from .difference import Difference
+from .difference import Difference, printed_metrics
 from .influence import paired_error
 from .pair import Pair
 from .record import Record
@@ -93,6 +93,10 @@ class Contrast:
         is_judged = quality in effects and quality not in withheld and not any(constant)
         if is_judged and (rounds := convergence(pairs, effects[quality])):
             effects[ROUNDS_TO_TARGET] = rounds
+        notes = [*_warning_notes(pairs)]
+        if not obstacle:
+            notes += self._notes(pairs, {name: effects[name] for name in printed_metrics(effects, leading)}, withheld)
+            notes += _direction_notes(self._after, effects)
         return Difference(
             changes=self._changes,
             effects=effects,
@@ -104,7 +108,7 @@ class Contrast:
             obstacle=obstacle,
             constant=constant,
             guarantees=(self._before.guarantee, self._after.guarantee),
-            notes=() if obstacle else tuple(dict.fromkeys(self._notes(pairs, effects, withheld))),
+            notes=tuple(dict.fromkeys(notes)),
             findings=() if obstacle else tuple(findings(pairs, any(constant))),
         )
 
@@ -136,10 +140,7 @@ class Contrast:
         return effect
 
     def _notes(self, pairs: Sequence[Pair], effects: dict[str, Effect], withheld: dict[str, str]) -> Iterator[str]:
-        for mark in marks(event for pair in pairs for event in pair.before.events):
-            yield f"The first run {mark}."
-        for mark in marks(event for pair in pairs for event in pair.after.events):
-            yield f"The second run {mark}."
+        """What qualifies the verdicts on the printed `effects`."""
         if any(pair.is_cut_short for pair in pairs):
             yield translate("A run has not finished, so both are compared in the last round that they share.")
         if any(pair.has_selected_model for pair in pairs):
@@ -166,13 +167,23 @@ class Contrast:
             yield translate(
                 "With so rare an outcome, accuracy says little; choose balanced accuracy or AUC as the metric."
             )
-        yield from _direction_notes(self._after, effects)
         yield from withheld.values()
         yield from (
             effect.metric.about for name, effect in effects.items() if effect.metric.about and name not in TOTALS
         )
         if None in (self._before.experiment, self._after.experiment):
             yield translate("A run needs a class that is not defined here, so its aim and any ε are unknown.")
+
+
+def _warning_notes(pairs: Sequence[Pair]) -> Iterator[str]:
+    first = Notices(event for pair in pairs for event in pair.before.events)
+    second = Notices(event for pair in pairs for event in pair.after.events)
+    yield from (f"The first run {mark}." for mark in first.marks)
+    yield from (f"The second run {mark}." for mark in second.marks)
+    before, after = first.findings(), second.findings()
+    for finding in dict.fromkeys([*before, *after]):
+        who = "The second run" if finding not in before else "Both runs" if finding in after else "The first run"
+        yield f"{who} warned that {finding}."
 
 
 def few_evaluations_note() -> str:

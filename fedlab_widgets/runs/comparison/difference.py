@@ -106,7 +106,7 @@ class Difference:
 
     def _footnotes(self) -> list[str]:
         if self.obstacle:
-            return []
+            return list(self.notes)
         first, second = (_span(rounds) for rounds in zip(*self.rounds, strict=True))
         when = f"after round {first}" if first == second else f"after round {first} and after round {second}"
         if self.seeds == 1:
@@ -124,12 +124,17 @@ class Difference:
 
     @property
     def _printed(self) -> list[str]:
-        """The leading metrics, the costs, and whatever else has clearly changed."""
-        return [name for name, effect in self.effects.items() if name in (*self.leading, *TOTALS) or effect.direction]
+        return printed_metrics(self.effects, self.leading)
 
     def _cells(self, names: Iterable[str]) -> list[tuple[str, ...]]:
         verdicts = self.verdicts
         return [(*_texts(self.effects[name]), verdicts[name] or "–") for name in names]
+
+
+def printed_metrics(effects: Mapping[str, Effect], leading: Iterable[str]) -> list[str]:
+    """The leading metrics, the costs, and whatever else has clearly changed."""
+    always = {*leading, *TOTALS}
+    return [name for name, effect in effects.items() if name in always or effect.direction]
 
 
 def _texts(effect: Effect) -> tuple[str, ...]:

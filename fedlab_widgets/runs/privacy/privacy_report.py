@@ -31,10 +31,10 @@ from ...parts.evaluate.base import TEST
 from ...parts.fairness.releases import releases_of
 from ...parts.privacy_conflicts import privacy_conflicts
 from ...parts.task.preprocessing import data_dependent_steps
+from ..notices import Notices
 from ..store.lineage import branchings, experiment_in
 from .client_epsilons import client_epsilons
 from .privacy_guarantees import Guarantee, privacy_guarantees
-from .standing_notes import standing_notes
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -181,7 +181,9 @@ def privacy_report(source: Experiment | Run, events: Sequence[Event] | None = No
                    *_other_uses(e, sent), *_simulation(e, guarantees, events))
     notes = [text for g in guarantees for kind, text in g.caveats if kind != GIVEN]
     randomness = guarantees[0].randomness if guarantees else SEEDED
-    facts = tuple(standing_notes(events))
+    notices = Notices(events)
+    notes += notices.privacy_warnings
+    facts = tuple(notices.privacy_notes)
     if e.task.at_sites:
         picture = (replace(entry, section="training") for entry in disclosures if entry.kind == "round picture")
         disclosures = (*site_disclosures(e, sent), *_preprocessing(e), *_other_uses(e, sent), *picture)

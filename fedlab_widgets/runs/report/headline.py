@@ -19,7 +19,7 @@ from .notes import notes_of
 from .predictions import group_sizes, last_of_groups, of_run
 from .primary_metric import PrimaryMetric, group_values
 from .run_metrics import guarantee
-from .shortfalls import absences, partial_mitigations
+from .shortfalls import absences, departures, partial_mitigations
 from .summaries import convergence_summary, disparity_summary, gap_samples
 from .upload_share import against_full_tuning
 from .wider_intervals import count_caveat
@@ -95,7 +95,7 @@ def html(run: StoredRun) -> str:
     """The sentences, and the primary metric by round."""
     history, reported = run.history, run._as_reported()
     read = evaluated(reported)
-    said = [f"{run.experiment.name} {_ended(run)}: {len(history):,} of {run.experiment.rounds:,} rounds."]
+    said = [f"{_name(run.experiment)} {_ended(run)}: {len(history):,} of {run.experiment.rounds:,} rounds."]
     if changes := described(run.events):
         said.append(f"It is a branch: {changes}.")
     if spent := guarantee(run):
@@ -108,12 +108,23 @@ def html(run: StoredRun) -> str:
             said.append(_disparity(reported))
         said += [*partial_mitigations(run), *absences(run)]
         drawn = accuracy_picture(run)
+    said += departures(run)
     drawn = page({name: run.views.get(name, []) for name in run.experiment.net.makes}) or drawn
     if "writing" in run.views:
         drawn += page({"writing": run.views["writing"]})
     drawn += "".join(f"<p><small>Note: {escape(note)}.</small></p>" for note in notes_of(run))
     place = f"{escape(automatic_values(run.experiment))} Run folder: <code>{escape(str(run.path))}</code>"
     return f'<div style="max-width:46rem"><p>{escape(" ".join(filter(None, said)))}</p>{drawn}<p>{place}</p></div>'
+
+
+def _name(e: Experiment) -> str:
+    """The default name does not follow the parts, so a method that was built from them gives its own."""
+    if e.name != type(e).model_fields["name"].default:
+        return e.name
+    from ...experiments.methods.algorithm import as_method  # imports parts that a first run does not need
+
+    method = as_method(e.method)
+    return method.label if method.defined() else e.name
 
 
 def _disparity(run: StoredRun) -> str:

@@ -176,6 +176,8 @@ def _guarded(run, start):
             yield f"Privacy guarantee: {guarantee.terms}"
     caveats = dict.fromkeys(caveat for guarantee in guarantees for caveat in guarantee.caveats)
     yield from (caveat.without_fix.sentence for caveat in caveats)
+    if not wrong and not joint_epsilon(run) and any(0 < (each.epsilon or 0) < math.inf for each in guarantees):
+        yield "This epsilon holds for one run; further runs on the same data, such as other seeds, add to it."
     if e.privatise is None:
         return
     spent, used = run.history.epsilon.dropna(), start.settings

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from ...core.events import Warned
+from ..notices import Notices
 from ..privacy.privacy_guarantees import guarantee_notes
-from ..privacy.standing_notes import standing_notes
 from ..store.stored_run import StoredRun
 
 
@@ -17,7 +16,4 @@ def notes_of(run: StoredRun) -> list[str]:
     Returns:
         Each note once: first those that the run recorded, and last what its epsilons mean.
     """
-    notes = [event.text for event in run.events if isinstance(event, Warned) and event.note]
-    notes += standing_notes(run.events)  # earlier versions did not mark these as notes
-    notes += map(str, guarantee_notes(run))
-    return list(dict.fromkeys(notes))
+    return list(dict.fromkeys([*Notices(run.events).notes, *map(str, guarantee_notes(run))]))

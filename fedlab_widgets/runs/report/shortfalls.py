@@ -1,32 +1,28 @@
-"""Where a run did less than its settings say. Its summary and its methods text both state this."""
+"""Where a run did less than its settings say. Its summary, its methods text and a shared page state this."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
-from ...core.events import Event, Warned
 from ...core.text import listed
 from ...parts.fairness.base import PARTIAL, VARIANT
+from ..notices import Notices
 from ..store.stored_run import StoredRun
 
 
-def marks(events: Iterable[Event]) -> list[str]:
-    """The clauses with which warnings mark a run in a comparison, such as "ignores the optimiser"; one per topic."""
-    by_topic = {event.topic: event.mark for event in events if isinstance(event, Warned) and event.mark}
-    return list(by_topic.values())
-
-
 def departures(run: StoredRun) -> Iterator[str]:
-    """A sentence for each mark but those of mitigations, which have fuller ones."""
-    for mark in marks(run.events):
+    """A sentence for each mark but those of mitigations, which have fuller ones, and for each other warning."""
+    notices = Notices(run.events)
+    for mark in notices.marks:
         if mark not in (PARTIAL, VARIANT):
             yield f"Note that this run {mark}."
+    for finding in notices.findings():
+        yield f"The run warned that {finding}."
 
 
 def partial_mitigations(run: StoredRun) -> Iterator[str]:
     """A sentence for each reason why a fairness mitigation left some groups as they were."""
-    findings = (event.problem.text for event in run.events if isinstance(event, Warned) and event.mark == PARTIAL)
-    for finding in dict.fromkeys(findings):
+    for finding in Notices(run.events).findings(PARTIAL):
         yield f"The mitigation fell short: {finding}."
 
 

@@ -39,7 +39,7 @@ from ...core.spec.part import parts_in
 from ...core.spec.plain_signature import with_plain_signature
 from ...core.types import View
 from ...core.user_code.client_state import SERVER_STATE, decode
-from ...core.user_code.user_objects import UserObject
+from ...core.user_code.user_objects import UserObject, code_versions
 from ...engine.build_world import rows_of
 from ...engine.metrics.early_stopping import ON_VALIDATION, Monitor, selects_model
 from ...experiments.experiment import VALIDATION, Experiment
@@ -68,6 +68,7 @@ class StoredRun:
     """
 
     _predictions: Predictions | None = None  # once `report.predictions.of_run` has read them
+    _holds_edited_model = False
 
     def __init__(self, path: str | Path, replicates: tuple | list = ()):
         self._folder = RunFolder.open(path)
@@ -315,7 +316,7 @@ class StoredRun:
     # Checkpoints
 
     def model(
-        self, client: int | str | None = None, *, best: bool = False, strict: bool = True, **objects: Any
+        self, client: int | str | None = None, *, best: bool = False, strict: bool | None = None, **objects: Any
     ) -> torch.nn.Module:
         """The trained model, as a new module on the CPU in eval mode.
 
@@ -325,7 +326,8 @@ class StoredRun:
             client: The ID or name of the client whose personalised model is returned. Required if some layers stay
                 local.
             best: Return the model of `best_round` instead of the last. Needs `evaluate.keep_best` or `patience`.
-            strict: Whether an object that does not match the recorded one is an error or a warning.
+            strict: Whether an object that does not match the recorded one is an error or a warning. By default, a
+                model whose class was edited is a warning if its tensors still match, and anything else is an error.
             **objects: After a kernel restart, your own `net`, and for a personalised model your `task`. Later calls
                 on this run use them too.
 
@@ -341,7 +343,7 @@ class StoredRun:
         with suppress(BadInput):  # the weights do not depend on an intact event log
             events = self.events
         model = trained_model(self._folder, experiment, self._client_id(client), checkpoint, events)
-        self._holding(experiment)
+        self._holding(experiment, is_for_reading=strict is None)
         return model
 
     def _checkpoint(self, best: bool) -> str:
@@ -456,24 +458,37 @@ class StoredRun:
 
     # What is kept in memory
 
-    def _holding(self, experiment: Experiment) -> Self:
+    def _holding(self, experiment: Experiment, is_for_reading: bool = False) -> Self:
         """This run, which from now on keeps the user's objects alive, and its models' revisions.
 
         Args:
             experiment: The recorded experiment, with these in it.
+            is_for_reading: Whether its model may have been edited without the user's consent to train it.
         """
+        if not is_for_reading:
+            self._holds_edited_model = False
+        elif code_versions(experiment.net) != code_versions(self.experiment.net):
+            self._holds_edited_model = True
         if any(isinstance(part, UserObject) or part._hub_fields for part in parts_in(experiment)):
             self.experiment = experiment
         return self
 
     def _supply(self, objects: Mapping[str, Any]) -> None:
-        """Check that the model's code is the recorded one, and keep the objects that a user passed.
+        """Warn if the model's code is not the recorded one, and keep the objects that a user passed.
 
         Args:
             objects: The user's own objects by slot, such as `net`. It may be empty.
         """
-        experiment = supplied(self._folder, self.experiment, objects, strict=True, used=("net",))
-        self._holding(experiment)
+        experiment = supplied(self._folder, self.experiment, objects, strict=None, used=("net",))
+        self._holding(experiment, is_for_reading=True)
+
+    def _require_recorded_model(self, objects: Mapping[str, Any]) -> None:
+        """Raise BadInput if an edited model that was only read would train, because `objects` has no other."""
+        if self._holds_edited_model and "net" not in objects:
+            raise BadInput(
+                f"net = {self.experiment.net.title} was edited since this run; to continue training, pass the original "
+                "as net, or this one with strict=False"
+            )
 
     def _reread(self) -> Self:
         """A new object for the same folder, which has read nothing yet but keeps the user's objects."""
@@ -481,6 +496,7 @@ class StoredRun:
         run = type(self)(self.path, replicates)
         if "experiment" in vars(self):
             run._holding(self.experiment)
+            run._holds_edited_model = self._holds_edited_model
         return run
 
     def _forget_record(self) -> None:

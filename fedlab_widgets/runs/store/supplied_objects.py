@@ -53,7 +53,7 @@ def check_slots(given: Mapping[str, Any]) -> None:
                        f"{', '.join(SLOTS)})")
 
 
-def supplied(folder: RunFolder, experiment: Experiment, given: Mapping[str, Any], strict: bool,
+def supplied(folder: RunFolder, experiment: Experiment, given: Mapping[str, Any], strict: bool | None,
              used: tuple[str, ...] = SLOTS) -> Experiment:
     """The recorded experiment with the user's objects in it.
 
@@ -61,24 +61,25 @@ def supplied(folder: RunFolder, experiment: Experiment, given: Mapping[str, Any]
         folder: The run folder.
         experiment: The recorded experiment.
         given: Objects by slot. A slot that holds several takes a list.
-        strict: Whether a mismatch raises BadInput or warns.
+        strict: Whether a mismatch raises BadInput or warns. With None, only a model's other code is a warning.
         used: The slots whose code will run. Functions still in memory are checked too, as their globals may differ.
     """
     check_slots(given)
     experiment = with_recorded_revisions(folder.path, experiment)
-    check_unchanged(folder.path, experiment if "task" in used else experiment.net, strict)
+    check_unchanged(folder.path, experiment if "task" in used else experiment.net, strict is not False)
     waiting = {slot: list(value) if isinstance(value, (list, tuple)) and slot != "task" else [value]
                for slot, value in given.items() if value is not None}
 
     def restore(part: UserObject) -> UserObject:
+        is_strict = part.slot != "net" if strict is None else strict
         if waiting.get(part.slot):
             value = waiting[part.slot].pop(0)
             if isinstance(part, TorchModule):
                 value = _with_initial_weights(folder, part, value.value if isinstance(value, TorchModule) else value)
-            return part.restored(value, strict)
+            return part.restored(value, is_strict)
         is_function = part.available and callable(part.value) and not isinstance(part.value, nn.Module)
         if part.slot in used and is_function and code_fingerprint(part.value) != part.code_sha256:
-            return part.restored(part.value, strict)
+            return part.restored(part.value, is_strict)
         return part
 
     experiment = map_objects(experiment, restore)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from ...core.events import Warned
 from ...core.spec.part import parts_in
 from ...experiments.experiment import Experiment
 from ...experiments.methods.swap import METHOD
 from ...parts.fairness.base import PARTIAL
+from ...runs.notices import Notices
 from ...runs.report.run_metrics import guarantee
 from ...runs.run import Run
 from ..sweep_marks import OWN_RULE, marks_of
@@ -34,9 +34,7 @@ def planned_departures(setting: Experiment, method: Any, tuned: Experiment) -> I
 
 def observed_departures(setting: Experiment, run: Run) -> Iterator[str]:
     """The same for what only a run shows: what the user's code did, and the privacy that was accounted for."""
-    for event in run.events:
-        if isinstance(event, Warned) and event.mark not in ("", PARTIAL):
-            yield event.mark
+    yield from (mark for mark in Notices(run.events).marks if mark != PARTIAL)
     spent = guarantee(run)
     if setting.privatise is None or spent is None:  # without privacy, its epsilon is infinite
         return

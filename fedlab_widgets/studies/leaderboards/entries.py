@@ -20,12 +20,12 @@ from ...experiments.fairness_conflicts import lacks_groups
 from ...experiments.methods.algorithm import Algorithm
 from ...experiments.methods.swap import METHOD
 from ...experiments.paths import has_path
+from ...runs.notices import topic
 from ...runs.run import Run
 from ..run_scores import CONSTANT, run_scores, scored
 from ..sweep import run_sweep
 from ..sweep_grid import Grid, slug, up_to_date
 from ..sweep_methods import changed
-from ..sweep_record import topic
 from ..sweep_results import Sweep
 from ..sweep_tuning import EDGE
 from .departures import observed_departures, planned_departures

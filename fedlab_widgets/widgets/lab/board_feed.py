@@ -7,9 +7,10 @@ from collections.abc import Mapping, Sequence
 import numpy as np
 
 from ...core.activity import Loop
-from ...core.events import Event, RoundEnded, Started, Stopped, Warned
+from ...core.events import Event, RoundEnded, Started, Stopped
 from ...core.language import numerals, translate
 from ...experiments.experiment import Experiment
+from ...runs.notices import Notices
 from ...runs.report.summaries import Summary
 from ..kit import field_texts
 from ..state.phase import AT_WORK, Phase
@@ -34,12 +35,8 @@ def outdated(made: Experiment | None, e: Experiment) -> str:
 
 def warnings(events: Sequence[Event]) -> list[str]:
     """What a run has warned of, each sentence once, with the first round it was said in."""
-    said: dict[str, int] = {}
-    for event in events:
-        if isinstance(event, Warned):
-            said.setdefault(event.text, event.round)
-    return [translate("From round {round}: {text}", round=round, text=text) if round else text
-            for text, round in said.items()]
+    return [translate("From round {round}: {text}", round=each.round, text=each.text) if each.round else each.text
+            for each in Notices(events).all]
 
 
 def _within_round(back: int, clients: int, loops: Sequence[Loop]) -> tuple[float, str] | None:

@@ -6,13 +6,14 @@ import math
 from collections.abc import Sequence
 from typing import Any
 
-from ...core.events import Started, Warned
+from ...core.events import Started
 from ...core.language import translate
 from ...drawing.stage.stage import Stage
 from ...experiments.experiment import Experiment
 from ...experiments.labels import capitalised
 from ...experiments.paths import within
 from ...runs.comparison.contrast import Contrast
+from ...runs.notices import Notices
 from ...runs.report.client_results import ClientResults
 from ...runs.report.primary_metric import PrimaryMetric
 from ...runs.run import Run
@@ -122,5 +123,5 @@ def _notes(point: Point, e: Experiment) -> list[str]:
     if point.has_error:
         notes.append(translate("Click the curve's name to see the traceback."))
     events = (event for record in point.records.values() for event in record.events)
-    warnings = [event.text for event in events if isinstance(event, Warned) and not (event.note or event.caveat)]
+    warnings = [each.text for each in Notices(events).warnings if not each.caveat]
     return notes + [translate("Note: {text}.", text=in_menu_words(text, e)) for text in warnings[-1:]]

@@ -8,7 +8,7 @@ import ipywidgets as w
 
 from ...core.events import Started, Warned
 from ...core.language import speaking, translate
-from ...runs.privacy.standing_notes import standing_notes
+from ...runs.notices import Notices
 from ..state.event_cursor import EventCursor
 from ..state.lab_state import LabState, Trouble
 from ..state.settings.menu_words import in_menu_words
@@ -57,7 +57,7 @@ class WarningLines(w.HTML):
         events = entry.events if entry else ()
         is_other, fresh = self._cursor.advance(events)
         if is_other or any(isinstance(event, (Started, Warned)) for event in fresh):
-            on_page = standing_notes(events) if self._has_privacy_page else []
+            on_page = Notices(events).privacy_notes if self._has_privacy_page else []
             texts = [
                 in_menu_words(text, entry.experiment) for text in warnings(events) if entry and text not in on_page
             ]

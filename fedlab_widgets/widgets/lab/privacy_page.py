@@ -12,8 +12,8 @@ from ...core.errors import BadInput
 from ...core.events import Event
 from ...core.language import translate
 from ...experiments.experiment import Experiment
+from ...runs.notices import Notices
 from ...runs.privacy.privacy_report import privacy_report
-from ...runs.privacy.standing_notes import standing_notes
 from ..state.settings.menu_words import in_menu_words
 
 
@@ -24,7 +24,7 @@ class PrivacyPage(w.HTML):
         """Report on the run with these events; without any, on what the experiment would send."""
         about = "What the selected run sent." if events else "What a run with the current settings would send."
         notes = "".join(f"<p>{escape(translate('Note: {text}.', text=in_menu_words(text, e)))}</p>"
-                        for text in standing_notes(events))
+                        for text in Notices(events).privacy_notes)
         try:
             report = replace(privacy_report(e, events), notes=())   # they stand above it, in the menus' words
             self.value = (f'<p>{about}</p>{notes}<div role="region" aria-label="Privacy report" tabindex="0" '

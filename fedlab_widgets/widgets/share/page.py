@@ -17,12 +17,14 @@ from ...core.errors import BadInput
 from ...core.events import Started
 from ...core.files import write_whole
 from ...core.language import language, translate, translate_label
-from ...core.text import without_folders
+from ...core.text import listed, without_folders
 from ...experiments.labels import slot_label
 from ...runs.comparison.record import Record
+from ...runs.notices import topic
 from ...runs.privacy.privacy_guarantees import guarantee_notes
 from ...runs.report.run_names import line_styles
 from ...runs.report.selection import Selection
+from ...runs.report.shortfalls import departures, partial_mitigations
 from ...runs.report.summaries import convergence_summary, disparity_summary
 from ...runs.store.replay import once
 from ...runs.store.run_folder import EVENTS
@@ -114,7 +116,8 @@ def _save(path: Path, runs: Sequence[StoredRun], menus: Sequence[Menu], title: s
         if run.rows and shown.results:
             sides[i] = Side(Record(shown.made, shown.log), shown.results)
     findings = saved_findings(sides, tasks, recordings, menus)
-    content = {"traits": traits, "notes": [without_folders(note) for note in (*notes, *_privacy_notes(runs))],
+    notes = [*notes, *_warnings(runs, chips.names), *_privacy_notes(runs)]
+    content = {"traits": traits, "notes": [without_folders(note) for note in notes],
                "menus": [menu._asdict() for menu in menus if len(menu.options) > 1],
                "runs": [{"data": tasks.index(task), "settings": stated(run.experiment), "rounds": len(run.rows),
                          "status": run.status, "criteria": recordings[i], "findings": findings[i],
@@ -127,6 +130,20 @@ def _save(path: Path, runs: Sequence[StoredRun], menus: Sequence[Menu], title: s
         raise BadInput(f"path = {str(path)!r} cannot be written ({error}); check the folder, its permissions "
                        "and the free disk space") from None
     return path
+
+
+def _warnings(runs: Sequence[StoredRun], names: Sequence[str]) -> list[str]:
+    """Each distinct warning, with the runs that gave it unless all did."""
+    found: dict[str, dict[int, str]] = {}
+    for i, run in enumerate(runs):
+        for sentence in (*departures(run), *partial_mitigations(run)):
+            found.setdefault(topic(sentence), {})[i] = sentence
+    sentences = []
+    for by_run in found.values():
+        who = listed([names[i] for i in by_run]) if names else f"{len(by_run):,} of the {len(runs):,} runs"
+        sentence = next(iter(by_run.values()))
+        sentences.append(sentence if len(by_run) == len(runs) else f"{who}: {sentence}")
+    return sentences
 
 
 def _privacy_notes(runs: Sequence[StoredRun]) -> list[str]:

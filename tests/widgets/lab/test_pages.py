@@ -7,7 +7,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Warned
-from fedlab_widgets.runs.privacy.standing_notes import standing_notes
+from fedlab_widgets.runs.notices import Notices
 
 pytestmark = pytest.mark.slow
 QUICK = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=2)
@@ -81,12 +81,12 @@ def test_standing_notes_are_on_the_privacy_page_and_not_under_the_plots(lab, pri
     lab.pages.chosen = "Privacy"
     run = train(lab, QUICK.changed(privatise=privatise, aggregate=fl.recipe("dp-fedavg").aggregate))
     notes = [event.text for event in run.events if isinstance(event, Warned)]
-    assert len(notes) >= 2 and standing_notes(run.events) == notes
+    assert len(notes) >= 2 and Notices(run.events).privacy_notes == notes
     assert lab._warned.value == "" and all(escape(note) in lab.pages.made["Privacy"].value for note in notes)
 
 
 def test_a_lab_without_pages_keeps_the_notes_under_the_plots(tmp_path):
     lab = fl.Lab(out=tmp_path, name=str(tmp_path), projector=True)
-    notes = standing_notes(train(lab, QUICK.changed(privatise=fl.LocalNoise())).events)
+    notes = Notices(train(lab, QUICK.changed(privatise=fl.LocalNoise())).events).privacy_notes
     assert notes and all(escape(note) in lab._warned.value for note in notes)
     lab.retire()
