@@ -1,6 +1,6 @@
 """How often `fl.difference` is wrong or misses an effect on real data: `python -m tests.panel.verdicts FOLDER`.
 
-Each change is trained with 23 seeds. A verdict from one or three of them is judged by the mean over twenty others.
+Each change is trained with 23 seeds. A verdict from one or three of them is judged by twenty others.
 Runs that the folder has already are reused.
 """
 
@@ -21,7 +21,6 @@ SEEDS, TRUTH = 23, 20
 LARGE = 0.03  # of the main metric; for an error, of its value
 
 SETTINGS = {
-    # The rule was chosen on the first three.
     "Digits": fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(clients=10, alpha=0.1), rounds=15),
     "HeartDisease": fl.Experiment(task=fl.HeartDisease(), net=fl.Logistic(), rounds=10),
     "Adult": fl.Experiment(task=fl.Adult(), net=fl.Logistic(), local=fl.SGD(steps=10), rounds=10),
@@ -30,6 +29,12 @@ SETTINGS = {
     "Mnist": fl.Experiment(
         task=fl.Mnist(), net=fl.Logistic(), partition=fl.Dirichlet(alpha=0.3), local=fl.SGD(steps=5), rounds=10
     ),
+    # The rule was chosen on those above.
+    "FedHeartDisease": fl.Experiment(task=fl.FedHeartDisease(), rounds=10),
+    "AdultAllColumns": fl.Experiment(
+        task=fl.AdultAllColumns(), partition=fl.Dirichlet(alpha=0.5), local=fl.SGD(steps=5), rounds=8
+    ),
+    "Digits, shards": fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Shards(clients=10), rounds=20),
 }
 CHANGES = {
     "reference": lambda e: {},
@@ -55,12 +60,18 @@ def records(e, folder):
     return found
 
 
+def true_direction(differences):
+    """By Wilcoxon's signed-rank test, since a t test cannot confirm a loss that explodes with every seed."""
+    if not differences.any() or stats.wilcoxon(differences).pvalue > 0.05:
+        return 0
+    return np.sign(stats.rankdata(abs(differences)) @ np.sign(differences))
+
+
 def is_false(effect, differences):
-    """Equality is false beyond the tolerance. A direction is false unless the twenty seeds' interval confirms it."""
+    """Equality is false beyond the tolerance, and a direction unless the twenty seeds confirm it."""
     if effect.verdict == "equal":
         return abs(differences.mean()) > effect.tolerance
-    margin = stats.t.ppf(0.975, len(differences) - 1) * stats.sem(differences)
-    return effect.direction * differences.mean() <= margin
+    return effect.direction != true_direction(differences)
 
 
 def judged(before, after, singles, seeds):
@@ -78,15 +89,15 @@ def judged(before, after, singles, seeds):
                 continue
             differences = differences[np.isfinite(differences)]
             is_decided = effect.verdict != "undecided"
-            is_large = name == found.quality and abs(differences.mean()) > LARGE * (
-                1 if effect.metric.unit else effect.before
-            )
+            scale = 1 if effect.metric.unit else effect.before
+            is_large = name == found.quality and abs(differences.mean()) > LARGE * scale
+            truth = true_direction(differences)
             yield {
                 "metric": name,
                 "decided": is_decided,
                 "false": is_false(effect, differences) if is_decided else np.nan,
-                "reversed": effect.direction * differences.mean() < 0 if is_decided else np.nan,
-                "found": effect.direction * differences.mean() > 0 if is_large else np.nan,
+                "reversed": effect.direction * truth < 0 if is_decided else np.nan,
+                "found": effect.direction == truth if is_large and truth else np.nan,
             }
 
 

@@ -148,11 +148,12 @@ def with_least_error(effect: Effect, error: float, comparisons: int = 1) -> Effe
 
 
 def with_agreement(effect: Effect, by_seed: Sequence[Effect], sampling_margin: float = 0.0) -> Effect:
-    """If one result leads with every seed, and clearly with most, its least lead is a limit.
+    """If one result leads with every seed, and clearly with some, its least lead is a limit.
 
     The t interval of a few seeds grows with an effect that varies, and so could hide a collapse in every one of them.
     """
-    if 2 * sum(bool(each.direction) for each in by_seed) <= len(by_seed):
+    is_clear = [bool(each.direction) for each in by_seed]
+    if not (any(is_clear) if len(by_seed) > 2 else all(is_clear)):  # two seeds agree by chance every other time
         return effect
     differences = np.array([each.difference for each in by_seed])
     return replace(effect, limits=_least_lead(differences, effect.difference, sampling_margin))
@@ -197,7 +198,10 @@ def of_single_runs(metric: Metric, before: Values, after: Values, error: float, 
     deviation, degrees = _variation(earlier[-window:])
     sampling_margin = quantile(math.inf, comparisons) * error
     margin = math.hypot(sampling_margin, quantile(degrees, comparisons) * deviation)
-    return Effect(metric, float(before[-1]), float(after[-1]), margin, _limits(differences, sampling_margin))
+    effect = Effect(metric, float(before[-1]), float(after[-1]), margin, _limits(differences, sampling_margin))
+    if effect.direction and not effect.exceeds_tolerance:  # it is real for these models, but another seed may undo it
+        return replace(effect, margin=max(margin, abs(effect.difference)), limits=UNLIMITED)
+    return effect
 
 
 def shows_variation(before: Values, after: Values) -> bool:
