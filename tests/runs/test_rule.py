@@ -6,8 +6,14 @@ import numpy as np
 import pytest
 from scipy import stats
 
-from fedlab_widgets.runs.comparison.rule import Effect, of_single_runs, of_totals, over_seeds, shows_variation
-from fedlab_widgets.runs.comparison.sampling_error import binomial_error
+from fedlab_widgets.runs.comparison.rule import (
+    Effect,
+    of_single_runs,
+    of_totals,
+    over_seeds,
+    shows_variation,
+    with_agreement,
+)
 from fedlab_widgets.runs.report.run_metrics import describe
 
 ACCURACY, GAP, LOSS = map(describe, ("accuracy", "parity_gap", "loss"))
@@ -35,8 +41,7 @@ def single_effects(samples, deviation, gain=0.0, rounds=30):
         both, only_first, only_second, _ = rng.multinomial(samples, [0.74, 0.06, 0.06, 0.14]) / samples
         before = trend + both + only_first - 0.8 + rng.normal(0, deviation, rounds)
         after = trend + both + only_second - 0.8 + rng.normal(0, deviation, rounds) + gain
-        errors = binomial_error(before[-1], samples), binomial_error(after[-1], samples)
-        yield of_single_runs(ACCURACY, before, after, errors)
+        yield of_single_runs(ACCURACY, before, after, math.sqrt((only_first + only_second + 2 / samples) / samples))
 
 
 def test_the_interval_over_seeds_is_scipys():
@@ -72,21 +77,21 @@ def test_that_also_holds_for_short_noisy_runs(rounds):
 @pytest.mark.parametrize("rounds", [7, 5, 6])
 def test_the_bend_of_a_learning_curve_does_not_hide_a_steady_lead(rounds):
     stuck, learning = [0.764, 0.764, 0.764, 0.766, 0.768, 0.775, 0.78], [0.789, 0.84, 0.845, 0.847, 0.847, 0.85, 0.85]
-    assert of_single_runs(ACCURACY, stuck[:rounds], learning[:rounds], (0.003, 0.003)).verdict == "better"
+    assert of_single_runs(ACCURACY, stuck[:rounds], learning[:rounds], 0.003).verdict == "better"
     slow, fast = [0.3, 0.45, 0.68, 0.74, 0.76, 0.77, 0.775], [0.82, 0.83, 0.835, 0.836, 0.84, 0.838, 0.837]
-    assert of_single_runs(ACCURACY, slow[-rounds:], fast[-rounds:], (0.003, 0.003)).verdict == "better"
+    assert of_single_runs(ACCURACY, slow[-rounds:], fast[-rounds:], 0.003).verdict == "better"
 
 
 def test_equal_first_rounds_do_not_silently_remove_the_variation():
     flat = np.full(5, 0.7)
-    assert of_single_runs(ACCURACY, flat, flat + [0, -0.01, -0.03, 0.04, 0.1], (0.02, 0.02)).verdict == "undecided"
+    assert of_single_runs(ACCURACY, flat, flat + [0, -0.01, -0.03, 0.04, 0.1], 0.02).verdict == "undecided"
     assert [shows_variation(flat, flat + (np.arange(5) >= shared)) for shared in (1, 2, 4)] == [True, False, True]
 
 
 def test_the_rounds_before_a_branch_do_not_count_as_variation():
     parent = [0.8] * 10 + [0.2] * 10
     branch = [*parent[:14], 0.83, 0.85, 0.84, 0.85, 0.84, 0.85]
-    assert of_single_runs(ACCURACY, parent, branch, (0.02, 0.02), comparisons=8).low > 0.5
+    assert of_single_runs(ACCURACY, parent, branch, 0.02, comparisons=8).low > 0.5
 
 
 @pytest.mark.slow
@@ -98,10 +103,10 @@ def test_real_effects_of_single_runs_are_found_even_if_they_come_in_the_last_rou
 
 def test_a_model_that_swings_is_worse_only_if_it_never_catches_up():
     steady, swinging = [0.85] * 12, [0.55, 0.78] * 6
-    behind = of_single_runs(ACCURACY, steady, swinging, (0.005, 0.005))
+    behind = of_single_runs(ACCURACY, steady, swinging, 0.005)
     assert behind.verdict == "worse" and behind.high == pytest.approx(-0.07 + 1.96 * 0.005, abs=1e-5)
     swinging[5] = 0.85
-    assert of_single_runs(ACCURACY, steady, swinging, (0.005, 0.005)).verdict == "undecided"
+    assert of_single_runs(ACCURACY, steady, swinging, 0.005).verdict == "undecided"
 
 
 def test_the_verdict_follows_from_the_interval_and_the_direction():
@@ -132,12 +137,30 @@ def test_bytes_that_vary_with_the_sampled_clients_rarely_differ():
     assert share((of_totals(upload, first, first / 2) for first, _ in totals), "better") == 1
 
 
-def test_an_exploded_error_is_judged_by_its_ratio():
-    loss = describe("loss")
-    calm, exploded = [60, 62, 63], [9e3, 4e4, 1e5]
-    assert [over_seeds(loss, *pair).verdict for pair in ((calm, exploded), (exploded, calm))] == ["worse", "better"]
-    assert over_seeds(loss, calm, [55, 64, 1e5]).verdict == "undecided"
-    growing = [80 * 3.0**round for round in range(8)]
+def test_an_exploding_loss_is_worse_unless_its_samples_are_too_few():
+    growing = [81 * 3.0**round for round in range(8)]
     for samples, verdict in ((7, "worse"), (1, "undecided")):
-        errors = 80 / samples**0.5, growing[-1] / samples**0.5
-        assert of_single_runs(loss, [80] * 8, growing, errors, comparisons=10).verdict == verdict
+        assert of_single_runs(LOSS, [80] * 8, growing, growing[-1] / samples**0.5).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    "after, margins, verdict",
+    [
+        ([0.7, 0.4, 0.1], [0.02] * 3, "worse"),
+        ([0.79, 0.79, 0.1], [0.02] * 3, "worse"),
+        ([0.81, 0.4, 0.1], [0.02] * 3, "undecided"),
+        ([0.7, 0.4, 0.1], [0.9] * 3, "undecided"),
+        ([0.7, 0.1], [0.02] * 2, "worse"),
+        ([0.79, 0.1], [0.02] * 2, "undecided"),
+    ],
+)
+def test_seeds_that_agree_decide_although_their_effects_vary(after, margins, verdict):
+    by_seed = [Effect(ACCURACY, 0.8, value, margin) for value, margin in zip(after, margins, strict=True)]
+    effect = over_seeds(ACCURACY, [0.8] * len(after), after)
+    assert effect.verdict == "undecided"
+    assert with_agreement(effect, by_seed, 0.02).verdict == verdict
+
+
+def test_a_negligible_difference_of_single_runs_has_no_direction():
+    verdicts = [of_single_runs(ACCURACY, [0.8] * 8, [0.8 + gain] * 8, 0.001).verdict for gain in (0.002, 0.004, 0.006)]
+    assert verdicts == ["equal", "undecided", "better"]

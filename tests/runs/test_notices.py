@@ -1,0 +1,102 @@
+"""Every report of a reopened run repeats its warnings, and a model stays usable after its class is edited."""
+
+import html
+import warnings
+
+import pytest
+import torch
+from torch import nn
+
+import fedlab_widgets as fl
+from tests.runs.test_save_page import content
+
+SETTING = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.IID(clients=10), rounds=2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "changes, is_about_privacy",
+    [
+        ({"attack": fl.SignFlip(liars=0.04)}, False),
+        ({"partition": fl.Drift()}, False),
+        ({"privatise": fl.Gaussian(delta=0.2)}, True),
+        ({"local": fl.SGD().private(delta=0.2)}, True),
+    ],
+)
+def test_every_report_repeats_a_warning_once(tmp_path, changes, is_about_privacy):
+    plain = fl.run(SETTING, tmp_path / "plain", progress=False)
+    with pytest.warns(UserWarning) as caught:
+        fl.run(SETTING.changed(**changes), tmp_path / "run", progress=False)
+    run = fl.open_run(tmp_path / "run")
+    assert plain.warnings == [] and run.warnings == [str(each.message) for each in caught]
+    finding = run.warnings[0][:35]
+    reports = [
+        html.unescape(run._repr_html_()),
+        run.methods_text(),
+        " ".join(str(fl.difference(plain, run)).split()),
+        " ".join(str(fl.difference(run, run)).split()),
+        " ".join(content(run.save_page(tmp_path / "page.html"))["notes"]),
+    ]
+    assert [report.count(finding) for report in reports] == [1] * len(reports)
+    assert (run.warnings[0] in run.privacy_report().warnings) == is_about_privacy
+
+
+@pytest.mark.parametrize(
+    "start, changes, removed",
+    [
+        ({"aggregate": fl.Median(), "encode": fl.TopK()}, {}, ["aggregate", "encode"]),
+        ({"aggregate": fl.Median(), "encode": fl.TopK()}, {"encode": fl.TopK()}, ["aggregate"]),
+        ({"aggregate": fl.Median()}, {"method": fl.FedAvg()}, []),
+        ({"method": fl.FedAdam()}, {}, []),
+        ({"privatise": fl.Gaussian()}, {}, []),
+    ],
+)
+def test_a_new_method_names_the_choices_that_it_removes(start, changes, removed):
+    with warnings.catch_warnings(record=True, action="always") as caught:
+        SETTING.changed(**start).changed(**{"method": fl.FedProx()} | changes)
+    said = " ".join(str(each.message) for each in caught)
+    assert [slot for slot in ("aggregate", "encode", "fairness") if slot in said] == removed
+
+
+class Net(nn.Module):
+    def __init__(self, width=4):
+        super().__init__()
+        self.layers = nn.Sequential(nn.Linear(2, width), nn.ReLU(), nn.Linear(width, 2))
+
+    def forward(self, x):
+        return self.layers(x)
+
+
+class Edited(Net):
+    def size(self):
+        return sum(weights.numel() for weights in self.parameters())
+
+
+@pytest.mark.slow
+def test_an_edited_class_predicts_and_exports_with_a_warning_but_does_not_resume(tmp_path):
+    x = torch.rand(20, 2)
+    expected = fl.run(SETTING.changed(net=Net()), tmp_path / "run", progress=False).predict(x)
+    run = fl.open_run(tmp_path / "run")
+    with pytest.warns(UserWarning, match="Edited"):
+        assert (run.predict(x, net=Edited()) == expected).all()
+    assert isinstance(run.model(), Edited)
+    run.save_model(tmp_path / "model")
+    for refused in (
+        lambda: run.resume(rounds=3),
+        lambda: run.branch(round=1),
+        lambda: fl.open_run(run.path).resume(rounds=3, net=Edited()),
+        lambda: fl.open_run(run.path).model(net=Edited(), strict=True),
+        lambda: fl.open_run(run.path).predict(x, net=Edited(width=5)),
+    ):
+        with pytest.raises(fl.BadInput, match="^net "):
+            refused()
+    assert len(run.resume(rounds=3, net=Net(), progress=False).rows) == 3
+
+
+def test_a_hook_cannot_assign_a_weight_that_would_have_no_effect(tmp_path):
+    class Reweighting(fl.FedAvg):
+        def after(self, server, replies):
+            replies[0].weight = 0.0
+
+    with pytest.raises(fl.BadInput, match="reply.weight"):
+        fl.run(SETTING.changed(method=Reweighting()), tmp_path / "run", progress=False, workers=1)
