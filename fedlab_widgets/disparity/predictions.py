@@ -25,10 +25,10 @@ from .criteria import CRITERIA, comparable, criterion_key
 from .intervals import Ranges, confidence_intervals
 from .pid import MOST_GROUPS, Disparity, Strata, decompose
 from .private_tables import Private, Released
-from .roc_hull import Hull, one_against_rest
 
 if TYPE_CHECKING:
     from .reading import Reading
+    from .roc_hull import Hull
 
 ATOMS = ("redundant", "unique", "masked")   # from the bottom of the stack to its top
 KEPT = 64   # splits remembered: dragging back and forth is then free
@@ -221,6 +221,8 @@ class Predictions:
     @cached_property
     def hulls(self) -> dict[int, Hull]:
         """The ROC hull of each group against the rest, always from the true counts."""
+        from .roc_hull import one_against_rest  # a run does not need it
+
         return one_against_rest(self.joint)
 
     @cached_property

@@ -27,7 +27,6 @@ from ..disparity.predictions import Predictions
 from ..engine.execution.executors import Executor
 from ..engine.plan import begin
 from ..experiments.experiment import Experiment
-from .notices import Notices
 from .preparation import ready, reopened
 from .quick_try import cut, cut_branch
 from .replicates import run_seeds
@@ -106,6 +105,8 @@ class Run(StoredRun):
     @property
     def warnings(self) -> list[str]:
         """The warnings that the run gave before and while it trained, each once, with any advice."""
+        from .notices import Notices
+
         return [warning.text for warning in Notices(self.events).warnings]
 
     def predictions(self) -> Predictions:
@@ -371,7 +372,7 @@ class Run(StoredRun):
         if best is None:
             best = x is None and self.selected_round is not None
         if objects or x is None:
-            self._supply(objects)
+            self._supply(objects, strict=None)
         with cpu_only(self.events):
             if x is None:
                 return held_out(self, on, self._client_id(client), self._checkpoint(best), thresholds)
@@ -579,6 +580,8 @@ class Run(StoredRun):
         """
         if strict:
             self._require_recorded_model(objects)
+        else:
+            self._code_for_reading = None
         stored = self._folder.experiment()  # another object may have extended the run
         latest = self.experiment if self.experiment == stored else stored
         recorded = supplied(self._folder, latest, objects, strict)

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from ..core.errors import BadInput
 from ..core.spec.keywords import keyword_hints
-from ..runs.comparison.changes import changed_settings
+from ..runs.comparison.changes_as_code import changed_settings
 from ..runs.comparison.contrast import Contrast
 from ..runs.comparison.difference import Difference
 from ..runs.comparison.record import Record

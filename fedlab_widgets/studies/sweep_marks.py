@@ -12,9 +12,10 @@ from ..core.user_code.user_objects import map_objects
 from ..experiments.experiment import Experiment
 from ..experiments.labels import field_label, part_label, slot_label, value_label
 from ..experiments.methods.algorithm import METHOD_SLOTS, Algorithm, is_mean, label_of
-from ..experiments.methods.swap import METHOD, loses_privacy, replaced, separate, setting_differences, swap
-from ..experiments.paths import value_at, within
+from ..experiments.methods.swap import METHOD, loses_privacy, replaced, separate, swap
+from ..experiments.paths import within
 from ..experiments.supplied import is_supplied
+from ..runs.comparison.changes import Cause, outermost, setting_changes
 
 NOUNS = {"local": "optimiser", "schedule": "client schedule", "net": "model"}
 MAIN_FIELDS = ("lr", "epsilon", "noise_multiplier", "liars", "scale")   # stated even at their defaults
@@ -50,18 +51,17 @@ def marks_of(e: Experiment, changes: Mapping[str, Any], cell: Experiment, tuned:
         own["update rule"] = None
     if {"local.epochs", "local.steps"} & {*tuned}:   # setting one clears the other
         tuned = [*tuned, "local.epochs", "local.steps"]
-    for path, value in setting_differences(setting, kept):
-        slot, _, field = path.partition(".")
+    for change in outermost(setting_changes(setting, kept)):
+        path, slot = change.path, change.path.partition(".")[0]
+        is_tuned = any(within(path, at) for at in tuned)
         if loses_privacy(setting, kept, path):
             marks.append(Mark(f"runs without {part_label(getattr(setting, slot))}", lost_privacy=True))
-        elif slot == "aggregate" and setting.privatise != kept.privatise or any(within(path, at) for at in tuned):
+        elif slot == "aggregate" and setting.privatise != kept.privatise or is_tuned or slot in ("name", "seed"):
             continue   # the mean's weights follow the privacy mechanism
-        elif not field or slot in replaced(cell) or slot == "partition" or is_supplied(getattr(kept, slot)):
+        elif path == slot or slot in replaced(cell) or slot == "partition" or is_supplied(getattr(kept, slot)):
             own[_noun(slot)] = None
-        elif value is not None or path not in ("local.epochs", "local.steps"):
-            owner, _, name = path.rpartition(".")
-            cls = type(value_at(kept, owner))
-            own[f"{field_label(cls, name, inline=True)} ({_shown(shown(value, cls, name))})"] = None
+        elif change.cause != Cause.REQUIREMENT:
+            own[f"{field_label(change.owner, change.field, inline=True)} ({_shown(change.after)})"] = None
     marks += _public_samples(setting, cell)
     return [*marks, Mark(f"has its own {listed([*own])}")] if own else marks
 

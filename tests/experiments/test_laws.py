@@ -15,9 +15,10 @@ import fedlab_widgets as fl
 from fedlab_widgets import cli
 from fedlab_widgets.core.spec.auto import as_written
 from fedlab_widgets.core.spec.part import built_in_name
-from fedlab_widgets.experiments.methods.algorithm import as_method
+from fedlab_widgets.experiments.methods.algorithm import METHOD_SLOTS, as_method
 from fedlab_widgets.experiments.methods.named import NAMED
 from fedlab_widgets.experiments.methods.recipes import defining
+from fedlab_widgets.experiments.methods.removal import CHOSEN_SLOTS
 from fedlab_widgets.experiments.methods.swap import separate, setting_differences
 from fedlab_widgets.experiments.paths import within
 from fedlab_widgets.experiments.recipes import BOOK
@@ -59,7 +60,24 @@ def values():
         "attack": [fl.SignFlip(), None],
         "rounds": [50],
         "method": METHODS,
+        "distribute": [fl.KeepLayers()],
+        "fairness": [fl.Reweigh(), fl.FairThresholds()],
+        "personalise": [fl.FineTune(), None],
+        "privatise": [fl.LocalNoise(), None],
+        "encode": [fl.TopK(), fl.Quantise()],
+        "aggregate": [fl.Median(), fl.TrimmedMean()],
+        "server": [fl.Momentum()],
+        "network": [fl.AccessLines()],
+        "probe": [fl.LabelInference()],
+        "evaluate": [fl.Evaluation(every=2)],
+        "precision": ["float64"],
+        "seed": [3],
+        "deterministic": [False, True],
     }
+
+
+def test_the_edits_cover_every_slot():
+    assert {path.partition(".")[0] for path in values()} == {*fl.Experiment.model_fields, "method"} - {"name"}
 
 
 def random_edit(rng):
@@ -110,6 +128,11 @@ def slot_of(changes):
     return next(iter(changes)).partition(".")[0]
 
 
+def replaces_method(changes):
+    """A server optimiser, personalisation or distribution is a method, which another replaces without a notice."""
+    return "method" in changes and bool(changes.keys() & {*METHOD_SLOTS} - {*CHOSEN_SLOTS})
+
+
 @on_walks
 def test_an_edit_changes_only_what_it_names(stride):
     for e, changes, new, _ in steps(stride):
@@ -134,12 +157,14 @@ def test_changing_the_setting_keeps_the_method_or_names_it_and_drops_its_name(st
     start, edit = fl.Experiment(task=fl.Digits(), method=fl.FedNova()), {"local": fl.Adam()}
     removals = 0
     for e, changes, new, notices in [(start, edit, *attempt(start.changed, edit)), *steps(stride)]:
+        if slot_of(changes) in ("method", *METHOD_SLOTS):
+            continue
         if notices:
             removals += 1
             assert as_method(e.method).label in notices[0]
             assert new.method != e.method
             assert new.name != e.name or e.name == "fedavg", (e, changes)
-        elif slot_of(changes) in changes.keys() - {"method"}:  # a dotted path may name a field of the method
+        elif slot_of(changes) in changes:  # a dotted path may name a field of the method
             assert new.method == e.method, (e, changes)
             assert new.name == e.name or defining(e.name), (e, changes)
     assert removals
@@ -193,8 +218,12 @@ def test_independent_edits_commute(stride):
         second = random_edit(rng)
         if slot_of(first) == slot_of(second) or "method" in first | second and separate(e)[0].get("local"):
             continue  # the same slot, in which a dotted path may name a field of the method
+        if replaces_method(first | second):
+            continue
         results = [quietly(e, first, second), quietly(e, second, first), quietly(e, first | second)]
         if None not in results[:2]:
+            if (first | second).keys() & {*METHOD_SLOTS}:  # a recipe's name stays when a part is added to it
+                results = [each and each.changed(name="any") for each in results]
             assert results[0] == results[1] == results[2], (e, first, second)
             compared += 1
     assert compared > 55 // stride
@@ -207,7 +236,8 @@ def test_edits_in_any_order_equal_the_constructor(count):
     compared = 0
     for _ in range(count):
         fields = {slot: rng.choice(values()[slot]) for slot in rng.sample(slots, 4)}
-        if edited := quietly(fl.Experiment(), *({slot: value} for slot, value in fields.items())):
+        edited = quietly(fl.Experiment(), *({slot: value} for slot, value in fields.items()))
+        if edited and not replaces_method(fields):
             assert edited == fl.Experiment(**fields), fields
             compared += 1
     assert compared > 0.75 * count

@@ -3,7 +3,7 @@
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.runs.comparison.changes import _changed_fields
+from fedlab_widgets.runs.comparison.changes_as_code import changed_fields
 
 DIGITS = fl.Experiment(task=fl.Digits())
 
@@ -57,9 +57,9 @@ def test_a_setting_may_be_called_private():
 
 
 def test_a_comparison_names_the_method_and_the_optimiser_apart(own):
-    switched = _changed_fields(DIGITS, private(DIGITS))
+    switched = changed_fields(DIGITS, private(DIGITS))
     assert switched["local"] == ("SGD()", "SGD().private(epsilon=3.0)")
-    assert _changed_fields(own, private(own)) == switched
-    assert _changed_fields(DIGITS, private(own)) == switched | {"method": ("FedAvg()", "Same(mu=2.0)")}
-    edited = _changed_fields(private(own), private(own, 1).changed(**{"local.mu": 3}))
-    assert edited == _changed_fields(private(DIGITS), private(DIGITS, 1)) | {"local.mu": ("2.0", "3.0")}
+    assert changed_fields(own, private(own)) == switched
+    assert changed_fields(DIGITS, private(own)) == switched | {"method": ("FedAvg()", "Same(mu=2.0)")}
+    edited = changed_fields(private(own), private(own, 1).changed(**{"local.mu": 3}))
+    assert edited == changed_fields(private(DIGITS), private(DIGITS, 1)) | {"local.mu": ("2.0", "3.0")}

@@ -46,7 +46,9 @@ def test_every_report_repeats_a_warning_once(tmp_path, changes, is_about_privacy
     [
         ({"aggregate": fl.Median(), "encode": fl.TopK()}, {}, ["aggregate", "encode"]),
         ({"aggregate": fl.Median(), "encode": fl.TopK()}, {"encode": fl.TopK()}, ["aggregate"]),
-        ({"aggregate": fl.Median()}, {"method": fl.FedAvg()}, []),
+        ({"aggregate": fl.Median()}, {"method": fl.FedAvg()}, ["aggregate"]),
+        ({"aggregate": fl.Median()}, {"method": fl.FedProx(aggregate=fl.Krum())}, []),
+        ({"fairness": fl.Reweigh()}, {"method": fl.FairFed()}, ["fairness"]),
         ({"method": fl.FedAdam()}, {}, []),
         ({"privatise": fl.Gaussian()}, {}, []),
     ],
@@ -90,7 +92,8 @@ def test_an_edited_class_predicts_and_exports_with_a_warning_but_does_not_resume
     ):
         with pytest.raises(fl.BadInput, match="^net "):
             refused()
-    assert len(run.resume(rounds=3, net=Net(), progress=False).rows) == 3
+    continued = run.resume(rounds=3, net=Net(), progress=False)
+    assert len(continued.resume(rounds=4, progress=False).rows) == 4
 
 
 def test_a_hook_cannot_assign_a_weight_that_would_have_no_effect(tmp_path):

@@ -118,8 +118,8 @@ def test_early_stopping_keeps_the_results_of_the_selected_model(tmp_path):
 
 @pytest.mark.slow
 def test_slower_convergence_to_the_same_accuracy_is_noticed(tmp_path):
-    e = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=40)
-    fast, slow = (trained(e, tmp_path, local=fl.SGD(lr=rate, steps=1)) for rate in (1.0, 0.03))
+    e = fl.Experiment(task=fl.HeartDisease(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=40)
+    fast, slow = (trained(e, tmp_path, local=fl.SGD(lr=rate, steps=1)) for rate in (1.0, 0.1))
     found = fl.difference(fast, slow)
     effect = found.effects["rounds_to_target"]
     target = min(run.reported["accuracy"] for run in (fast, slow))
@@ -131,7 +131,7 @@ def test_slower_convergence_to_the_same_accuracy_is_noticed(tmp_path):
 @pytest.mark.slow
 def test_a_changed_kind_of_disparity_and_a_working_backdoor_are_findings(tmp_path):
     e = fl.Experiment(net=fl.Logistic(), partition=fl.IID(clients=10), rounds=3)
-    mixed, apart = trained(e, tmp_path), trained(e, tmp_path, partition=fl.ByGroup(clients=10, alpha=1.0))
+    mixed, apart = trained(e, tmp_path), trained(e, tmp_path, partition=fl.ByGroup(clients=10, skew=1.0))
     (finding,) = fl.difference(mixed, apart).findings
     assert finding.index("unique") < finding.index("redundant")
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), rounds=15)

@@ -59,6 +59,7 @@ ATTACK = {"attack": fl.SignFlip()}
     ([ATTACK | {"aggregate": "krum"}, ATTACK, {"name": "fedavg-baseline"}], ["Krum", "Mean", "No attack"]),
     ([{"partition": fl.Dirichlet(alpha=alpha)} for alpha in (0.1, 1)], ["α 0.1", "α 1"]),
     ([{"method": fl.FedProx(mu=mu)} for mu in (0.1, 1)], ["μ 0.1", "μ 1"]),
+    ([{"server": fl.Adaptive()}], ["FedAdam"]), ([{"server": fl.Adaptive()}, {}], ["FedAdam", "FedAvg"]),
     ([{"method": fl.FedProx()}, {"name": "fedprox-baseline"}], ["FedProx", "FedAvg"]),
     ([{"name": "a-liar-among-us", "rounds": 3}, {"rounds": 4}], ["3 rounds", "4 rounds"])])
 def test_short_names_state_the_choice(changes, expected):

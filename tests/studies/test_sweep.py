@@ -43,13 +43,15 @@ def test_every_combination_with_every_seed_is_a_run_of_its_own(found, tmp_path):
 @pytest.mark.slow
 def test_the_methods_text_says_once_what_all_runs_share_and_names_the_rest(found):
     text = found.methods_text()
-    shared, attacks, rules, _, references = text.split("\n\n")
+    shared, table, references = text.split("\n\n")
+    rows = dict(line.strip("| ").split(" | ") for line in table.splitlines()[2:])
     assert references.count("Yin et al. (2018)") == 1
     assert all(fact in shared for fact in ("attack (none and sign flip)", "aggregate (mean and median): 8 runs."))
-    assert shared.endswith("We trained for 2 rounds, in float32, with one run for each of the seeds 0 and 1.")
+    assert found.experiment.local.phrase() in shared and "2 rounds" in shared
     flipped = fl.SignFlip(scale=8).phrase()
-    assert attacks == f"With attack sign flip: Of the 4 clients, 1 was malicious: it {flipped}."
-    assert rules.count("With aggregate ") == 2 and text.count("We used the 8 × 8 digits") == 1
+    assert [*rows] == ["Attack sign flip", "Aggregate mean", "Aggregate median"]
+    assert rows["Attack sign flip"] == f"Of the 4 clients, 1 was malicious: it {flipped}."
+    assert "median" in rows["Aggregate median"] and text.count("We used the 8 × 8 digits") == 1
 
 
 @pytest.mark.slow

@@ -11,6 +11,7 @@ from ..experiment import Experiment
 from ..labels import value_label
 from ..paths import has_path, value_at
 from .algorithm import SHARED_SLOTS, as_method
+from .identity import core_method
 from .swap import has_default_name, name_for, separate
 
 CHOSEN_SLOTS = ("fairness", "encode", "aggregate")  # those of a method that users also choose beside one
@@ -41,20 +42,25 @@ def removal_notice(e: Experiment, changes: Changes, new: Experiment) -> str:
 def dropped_choices_notice(e: Experiment, changes: Changes, new: Experiment) -> str:
     """A sentence on the user's aggregator, codec or mitigation that a new method has removed; "" if there is none.
 
-    FedAvg is how one asks for that, and a recipe's or a named method's own parts were no choice of the user's.
+    A recipe's or a named method's own parts were no choice of the user's, and a part that is added now replaces it.
     """
     from ..recipes import BOOK  # imports every part
 
-    former, parts = as_method(e.method), as_method(new.method).parts
     named = {path.partition(".")[0] for path in changes}
-    gone = former.parts.keys() - former.defined().keys() - parts.keys() - named
+    gone = _added_slots(e) - _added_slots(new) - named
     recipe = BOOK[e.name].experiment if e.name in BOOK else Experiment()
-    slots = [slot for slot in CHOSEN_SLOTS if slot in gone and getattr(e, slot) != getattr(recipe, slot)]
-    if not parts or not slots:
+    slots = [slot for slot in CHOSEN_SLOTS if slot in gone]
+    slots = [slot for slot in slots if getattr(e, slot) not in (getattr(recipe, slot), getattr(new, slot))]
+    if not slots:
         return ""
     values = listed([f"{slot} = {getattr(e, slot)!r}" for slot in slots])
     arguments = ", ".join(f"{slot}=experiment.{slot}" for slot in slots)
     return f"The new method has removed {values}. To keep that, write changed(method=..., {arguments})."
+
+
+def _added_slots(e: Experiment) -> set[str]:
+    """Those whose parts stand beside the method, without belonging to it."""
+    return separate(e)[0].keys() - core_method(e).slots
 
 
 def name_after(e: Experiment, new: Experiment) -> str:

@@ -158,5 +158,5 @@ class SecureSum(Encode):
                           "encode.fraction", [{"encode.fraction": fraction}])
 
     def phrase(self) -> str:
-        return (f"updates were hidden by secure aggregation (masks modulo 2^{self.bits} with {self.neighbours} "
+        return (f"updates were hidden by secure aggregation (masks modulo 2^{self.bits} with up to {self.neighbours} "
                 f"neighbours, {self.point} fractional bits)")

@@ -387,10 +387,12 @@ class PrivateSGD(Optimiser):
             yield OUTSIDE
         world = plan.world
         isolated = world.has(Change.ISOLATED_SAMPLES)
-        if isolated and (isinstance(world.data.x, LazyInputs) or world.task.needs_whole_batch):
+        if isolated and isinstance(world.data.x, LazyInputs):
             yield Note(
                 "DP-SGD loads and scores each sample as a batch of its own: sequences are not padded to a common "
                 "length, and a collate_fn or loss cannot use other samples. Evaluation uses ordinary batches")
+        elif isolated and world.task.needs_whole_batch:
+            yield Note("DP-SGD scores each sample as a batch of its own, so the loss cannot use other samples")
 
     def train(self, world, start, cohort, mine, keys, tamper, stop):
         if loads_alone(world) and len(cohort) > 1:

@@ -95,6 +95,6 @@ class Dirichlet(Partition):
 
     def phrase(self):
         return (f"with label proportions drawn from a Dirichlet distribution with alpha = {self.alpha:g} "
-                "(Hsu et al., 2019)"
+                "(Hsu et al., 2019, in the per-class form of Yurochkin et al., 2019)"
                 + ", balanced as in NIID-Bench" * self.balance
                 + (f", shared by groups of {self.alike:,} clients" if self.alike > 1 else ""))

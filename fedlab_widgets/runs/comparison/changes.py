@@ -1,121 +1,92 @@
-"""What was changed between two runs, and which metrics the changed parts aim at."""
+"""What differs between two experiments, and why. Comparisons, the lab and sweeps only put this into words."""
 
 from __future__ import annotations
 
-from contextlib import suppress
-from textwrap import shorten
+from collections.abc import Iterator, Sequence
+from enum import Enum, auto
+from typing import Any, NamedTuple
 
 from ...core.errors import BadInput
-from ...core.spec.auto import with_computed
-from ...core.spec.sharing import shared_fields
+from ...core.spec.data_fields import shown
+from ...core.spec.part import Part
 from ...experiments.automatic import automatic_changes
-from ...experiments.changes import OPTIMISER
-from ...experiments.editing import edit
+from ...experiments.editing import METHOD, replace
 from ...experiments.experiment import Experiment
-from ...experiments.methods.algorithm import as_method
-from ...experiments.paths import differences, paths_of, shown_at, value_at, within
-from ...experiments.privacy_choice import private_call
-from ...experiments.supplied import is_supplied
-from ...parts.task.base import Task
-from ..report.differences import differing, settings
-from ..store.lineage import changes_between, described
-from .record import Record
+from ...experiments.methods.identity import core_method, with_method
+from ...experiments.methods.swap import separate
+from ...experiments.paths import differences, has_path, paths_of, value_at
+from ...experiments.privacy_choice import without_dp_sgd
+from ...experiments.shared_numbers import shared_numbers
+from ...experiments.supplied import hidden_fields
+from ..report.run_names import method_name_of
 
-MAX_CHARACTERS = 100  # of one value
+# Fields that stay when their part is replaced, so that a change of one is a choice of its own.
+KEPT = {"partition": ("clients",), "local": ("lr", "epochs", "steps", "batch")}
+KEEP_NUMBERS = ("fairness", "privatise")  # slots whose parts hand all their common numbers on
 
 
-def changed_settings(before: Record, after: Record) -> dict[str, tuple[str, str]]:
-    """By dotted path, each differing setting's two values, as one would write them."""
-    found: dict[str, tuple[str, str]] = {}
-    first, second = before.experiment, after.experiment
-    if first and second:
-        found = _changed_fields(first, second)
-    else:
-        old, new = settings(before.stored_spec), settings(after.stored_spec)
-        paths = [path for path in differing([old, new]) if path != "name"]
-        found = {path: (_short(old.get(path)), _short(new.get(path))) for path in paths}
-    versions = [record.start.settings.get("code", {}) for record in (before, after)]
-    for name in sorted(versions[0].keys() & versions[1].keys()):
-        if versions[0][name] != versions[1][name]:
-            found[f"code of {name}"] = str(versions[0][name])[:6], str(versions[1][name])[:6]
-    branches = described(before.events) or "none", described(after.events) or "none"
-    if branches[0] != branches[1]:
-        found["changes during the run"] = branches
+class Cause(Enum):
+    """Why a setting differs."""
+
+    CHOICE = auto()
+    METHOD = auto()  # it is one of the parts that make a method what it is
+    RECIPE = auto()  # it comes with the name of a recipe, as DP-FedAvg's noise does
+    AUTOMATIC = auto()  # it is "auto" on both sides
+    REQUIREMENT = auto()  # another choice requires it
+
+
+class Change(NamedTuple):
+    """One setting's two values. The path "method" stands for a whole method, and "name" for a recipe.
+
+    Attributes:
+        path: The dotted path.
+        before: The first experiment's value, with only the shape of any data.
+        after: The second one's.
+        owner: The class that has the field, in the second experiment.
+        cause: Why the values differ.
+    """
+
+    path: str
+    before: Any
+    after: Any
+    owner: Any = Experiment
+    cause: Cause = Cause.CHOICE
+
+    @property
+    def field(self) -> str:
+        """The last name in the path."""
+        return next(step for step in reversed(self.path.split(".")) if not step.isdigit())
+
+
+def setting_changes(before: Experiment, after: Experiment) -> list[Change]:
+    """All that differs, apart from a name that the user gave. A new method or recipe comes first.
+
+    >>> found = setting_changes(Experiment(), Experiment(server="adaptive", rounds=5))
+    >>> [(change.path, change.cause.name) for change in found]
+    [('method', 'CHOICE'), ('server', 'METHOD'), ('rounds', 'CHOICE')]
+    """
+    found = [*_of_slots(before, after)]
+    if not found:
+        return []
+    causes = _Causes(before, after)
+    found = [change._replace(cause=causes.of(change)) for change in found]
+    if any(change.cause == Cause.METHOD for change in found):
+        found.insert(0, Change(METHOD, *(method.value for method in causes.methods)))
+    if any(change.cause == Cause.RECIPE for change in found):
+        found.insert(0, Change("name", *causes.names))
     return found
 
 
-def _changed_fields(first: Experiment, second: Experiment) -> dict[str, tuple[str, str]]:
-    found = {}
-    followed = {
-        path: (f"{before:g} (auto)", f"{after:g} (auto)")
-        for path, (before, after) in automatic_changes(first, second).items()
-    }
-    # A named method is one change, however many parts it brings.
-    with suppress(BadInput):
-        old, new = as_method(first.method), as_method(second.method)
-        if type(old) is not type(new) and (old.defined() or new.defined()):
-            texts = _short(first.method), _short(second.method)
-            first = edit(first, {"method": second.method})
-            found["method"] = texts
-    # Users set a method and its optimiser separately, although one part holds the other.
-    if any(dict(e.local).get(OPTIMISER) for e in (first, second)):
-        found = _changed_holder(first, second) | found
-        first, second = (with_computed(e, local=e.local.optimiser_in_force) for e in (first, second))
-    paths = list(changes_between(first, second))
-    of_task = [path for path in paths if within(path, "task")]
-    if of_task and is_supplied(first.task) and is_supplied(second.task):
-        found |= _changed_task(first.task, second.task)
-        paths = [path for path in paths if path not in of_task]
-    if first.local.protects_persons != second.local.protects_persons:  # it changes the steps of an epoch too
-        before, after = ("persons" if e.local.protects_persons else "samples" for e in (first, second))
-        found["what local.batch counts"] = before, after
-    if "local" in paths and (switched := _switched_dp_sgd(first, second)):
-        found |= switched
-        paths.remove("local")
-    return found | {path: (_text(first, path), _text(second, path)) for path in paths} | followed
+def choices(before: Experiment, after: Experiment) -> list[Change]:
+    """The changes that the user chose; if there are none, those that only follow."""
+    found = setting_changes(before, after)
+    return [change for change in found if change.cause == Cause.CHOICE] or found
 
 
-def _changed_holder(first: Experiment, second: Experiment) -> dict[str, tuple[str, str]]:
-    """What differs in local training, apart from the optimiser."""
-    if type(first.local) is not type(second.local):
-        return {"method": (_short(first.method), _short(second.method))}
-    of_optimiser = (OPTIMISER, *shared_fields(first.local))
-    return {
-        path: (_text(first, path), _text(second, path))
-        for path, _ in differences(first.local, second.local, "local")
-        if path.split(".")[1] not in of_optimiser
-    }
-
-
-def _switched_dp_sgd(first: Experiment, second: Experiment) -> dict[str, tuple[str, str]]:
-    """If only one optimiser is under DP-SGD, that one as a call of `private`, so that both read alike."""
-    before, after = private_call(first.local), private_call(second.local)
-    if bool(before) == bool(after):
-        return {}
-    return {"local": (before or _text(first, "local"), after or _text(second, "local"))}
-
-
-def _changed_task(first: Task, second: Task) -> dict[str, tuple[str, str]]:
-    """The user's data, by the arguments with which they were read. Their other fields only follow from these."""
-    before, after = first.reader_arguments, second.reader_arguments
-    found = {
-        f"task.{name}": (before.get(name, "default"), after.get(name, "default"))
-        for name in before | after
-        if before.get(name) != after.get(name)
-    }
-    if first.has_noisy_counts != second.has_noisy_counts:
-        found["task.noisy_counts"] = str(first.has_noisy_counts), str(second.has_noisy_counts)
-    if repr(first) != repr(second):
-        found["task"] = _short(first), _short(second)
-    return found or {"task": (_short(first), "other samples, loss or metrics")}
-
-
-def _short(value: object) -> str:
-    return shorten(repr(value), MAX_CHARACTERS, placeholder=" …")
-
-
-def _text(e: Experiment, path: str) -> str:
-    return _short(shown_at(e, path, value_at(e, path)))
+def outermost(changes: Sequence[Change]) -> list[Change]:
+    """The changes without those inside a part that is itself among them."""
+    paths = [change.path for change in changes]
+    return [change for change in changes if not any(change.path.startswith(f"{path}.") for path in paths)]
 
 
 def aimed_metrics(before: Experiment | None, after: Experiment | None) -> list[str]:
@@ -125,3 +96,139 @@ def aimed_metrics(before: Experiment | None, after: Experiment | None) -> list[s
     old, new = ([part for _, part in paths_of(e)] for e in (before, after))
     changed = [part for part in new if part not in old] + [part for part in old if part not in new]
     return list(dict.fromkeys(name for part in changed if (name := part.aimed_metric())))
+
+
+def _of_slots(before: Experiment, after: Experiment) -> Iterator[Change]:
+    (old_parts, old), (new_parts, new) = separate(before), separate(after)
+    for slot in Experiment.model_fields:
+        if slot == "local":  # users choose a method and its optimiser separately, although one part holds the other
+            own = old_parts.get("local"), new_parts.get("local")
+            yield from (
+                _of_value("local", *own)
+                if type(own[0]) is type(own[1])
+                else [Change("local", before.local, after.local)]
+            )
+            corrections = old_parts.get("correct", ()), new_parts.get("correct", ())
+            yield from _of_value("local.correct", *corrections, type(new.local))
+            yield from _of_optimisers(old.local, new.local)
+        elif slot == "partition":  # pooling belongs to the method
+            yield from _of_value(slot, old.partition, new.partition)
+        elif slot != "name":
+            yield from _of_value(slot, getattr(before, slot), getattr(after, slot))
+
+
+def _of_optimisers(before: Any, after: Any) -> Iterator[Change]:
+    """If only one is under DP-SGD, the optimisers beneath it are compared too."""
+    plain_before, plain_after = without_dp_sgd(before), without_dp_sgd(after)
+    if (plain_before is None) == (plain_after is None):
+        yield from _of_value("local", before, after)
+        return
+    yield Change("local", before, after)
+    beneath = _of_value("local", plain_before or before, plain_after or after)
+    yield from (change for change in beneath if change.path != "local.clip")  # clipping belongs to DP-SGD
+
+
+def _of_value(path: str, before: Any, after: Any, owner: Any = Experiment) -> Iterator[Change]:
+    """Field by field within the same part, and as a whole for another part or for the user's object."""
+    if _are_parts(after) and [*map(type, after)] == [*map(type, before or ())]:
+        for i, (old, new) in enumerate(zip(before, after, strict=True)):
+            yield from _of_value(f"{path}.{i}", old, new, owner)
+        return
+    names = dict.fromkeys(at.split(".")[1] for at, _ in differences(before, after, "") if at)
+    if not names and before != after:
+        field = path.rpartition(".")[2]
+        yield Change(path, shown(before, owner, field), shown(after, owner, field), owner)
+        yield from _of_kept_fields(path, before, after)
+    if names and names.keys() & hidden_fields(type(after)):
+        yield Change(path, before, after, owner)
+    for name in names:
+        if name not in hidden_fields(type(after)):
+            holder = type(after) if name in type(after).model_fields else after.keyword_fields
+            yield from _of_value(f"{path}.{name}", _field(before, name), _field(after, name), holder)
+
+
+def _field(spec: Any, name: str) -> Any:
+    return getattr(spec, name) if name in type(spec).model_fields else value_at(spec, name)
+
+
+def _of_kept_fields(path: str, before: Any, after: Any) -> Iterator[Change]:
+    """The numbers that differ between two different parts, although a new part usually takes them over."""
+    names = KEPT.get(path, ())
+    if path in KEEP_NUMBERS:
+        if _are_parts(before) and _are_parts(after) and len(before) == len(after) == 1:
+            path, (before,), (after,) = f"{path}.0", before, after
+        names = (*shared_numbers(before, type(after)),) if _are_parts((before, after)) else ()
+    for name in names:
+        values = dict(before).get(name), dict(after).get(name)
+        if len({*values} - {None}) == 2:
+            yield Change(f"{path}.{name}", *values, type(after))
+
+
+def _are_parts(value: Any) -> bool:
+    return isinstance(value, tuple) and bool(value) and all(isinstance(item, Part) for item in value)
+
+
+class _Causes:
+    """Tells why a setting differs between two experiments."""
+
+    def __init__(self, before: Experiment, after: Experiment) -> None:
+        self._experiments = before, after
+        self._automatic = automatic_changes(before, after)
+        self._parts = [separate(e)[0] for e in self._experiments]
+        self.methods = [core_method(e) for e in self._experiments]
+        self.names = [method_name_of(e) for e in self._experiments]
+
+    def of(self, change: Change) -> Cause:
+        if change.path in self._automatic:
+            return Cause.AUTOMATIC
+        if self._defines_method(change):
+            return Cause.METHOD
+        if self._comes_with_recipe(change.path):
+            return Cause.RECIPE
+        return Cause.REQUIREMENT if self._is_required(change) else Cause.CHOICE
+
+    def _defines_method(self, change: Change) -> bool:
+        """Whether the methods differ, and the names of both say what they have in this place."""
+        if self.methods[0].label == self.methods[1].label:
+            return False
+        steps = change.path.split(".")
+        slot = "correct" if steps[:2] == ["local", "correct"] else steps[0]
+        parts = [each.get(slot) for each in self._parts]
+        if slot in ("local", "schedule", "net") and not _is_of_method(change, parts):
+            return False
+        filled = [method for method, part in zip(self.methods, parts, strict=True) if part is not None]
+        return bool(filled) and all(slot in method.slots for method in filled)
+
+    def _comes_with_recipe(self, path: str) -> bool:
+        if self.names[0] == self.names[1]:
+            return False
+        pure = [_kind(with_method(name), path) for name in self.names]
+        return pure[0] != pure[1] and pure == [_kind(e, path) for e in self._experiments]
+
+    def _is_required(self, change: Change) -> bool:
+        """Whether another choice, in one of the two experiments, leaves a setting no other value."""
+        if any(change.field in names for names in getattr(change.owner, "alternatives", ())):
+            return change.after is None  # it gave way to its alternative
+        if not change.path.startswith("aggregate.") and change.path != "encode":
+            return False
+        try:  # not with `changed`, which might take a recipe back to its former setting
+            for one, other in (self._experiments, self._experiments[::-1]):
+                replace(one, {change.path: value_at(other, change.path)})
+        except BadInput:
+            return True
+        return False
+
+
+def _is_of_method(change: Change, parts: Sequence[Any]) -> bool:
+    """Whether a change in a slot that the method shares with the setting concerns the method's part."""
+    if "." not in change.path:
+        values = change.before, change.after
+        return any(part is not None and type(value) is type(part) for value, part in zip(values, parts, strict=True))
+    inner = change.path.partition(".")[2]
+    return all(has_path(part, inner) for part in parts) and value_at(parts[0], inner) != value_at(parts[1], inner)
+
+
+def _kind(e: Experiment, path: str) -> Any:
+    """The class of the part at a path, or any other value itself."""
+    value = value_at(e, path) if has_path(e, path) else ...
+    return type(value) if isinstance(value, Part) else value

@@ -30,7 +30,8 @@ from ..report.run_metrics import (
 )
 from ..report.wider_intervals import design_effect
 from .beyond_final_values import ROUNDS_TO_TARGET, convergence, findings
-from .changes import aimed_metrics, changed_settings
+from .changes import aimed_metrics
+from .changes_as_code import changed_settings
 from .constant import likeness_to_constant
 from .difference import Difference, printed_metrics
 from .influence import paired_error
@@ -152,7 +153,7 @@ class Contrast:
             yield translate("The seeds differ, which alone can change the partition and the result.")
         if len(pairs) == 1 and not pairs[0].shows_variation(self._quality(pairs)):
             yield few_evaluations_note()
-        for name in sorted(effects.keys() - withheld.keys()):
+        for name in sorted(effects.keys() - withheld.keys() - {ROUNDS_TO_TARGET}):
             if (defined := sum(pair.measured(name, all) for pair in pairs)) < len(pairs):
                 yield translate("{metric} is defined for only {n} of the seeds.", metric=name, n=defined)
         if (effects.keys() - withheld.keys()) & {*GAPS, *OF_GROUPS}:

@@ -217,7 +217,8 @@ def _of_auc(columns: Columns) -> Influence | None:
         _ratio(keys[is_positive], _share_below(positives, negatives)),
         _ratio(keys[~is_positive], 1 - _share_below(negatives, positives)),
     ]
-    return _combined(by_class, [1, 1])._replace(value=by_class[0].value)
+    # One sample is ranked against many, so no AUC stays the same merely for lack of samples.
+    return _combined(by_class, [1, 1])._replace(value=by_class[0].value, is_fraction=False)
 
 
 def _share_below(values: np.ndarray, others: np.ndarray) -> np.ndarray:

@@ -227,10 +227,9 @@ def _limits(differences: np.ndarray, sampling_margin: float) -> tuple[float, flo
     """
     if len(differences) <= MIN_EVALUATIONS:
         return UNLIMITED
-    margin = sampling_margin
-    if len(differences) < MIN_STEADY:  # then the lead must also have settled
-        margin += float(np.ptp(differences[-SETTLED:]))
-    return _least_lead(differences[-RECENT - 1 :], differences[-1], margin)
+    if len(differences) < MIN_STEADY and abs(differences).min() <= np.ptp(differences[-SETTLED:]):
+        return UNLIMITED  # the lead has not settled
+    return _least_lead(differences[-RECENT - 1 :], differences[-1], sampling_margin)
 
 
 def _variation(values: np.ndarray) -> tuple[float, float]:

@@ -11,6 +11,7 @@ from ...core.errors import BadInput
 from ...core.events import Event, Started, Stopped
 from ...disparity import reading
 from ...drawing.view_html import page
+from ...experiments.methods.identity import label_of_parts
 from ..store.lineage import described
 from ..store.stored_run import StoredRun
 from .accuracy_picture import accuracy_picture
@@ -95,7 +96,8 @@ def html(run: StoredRun) -> str:
     """The sentences, and the primary metric by round."""
     history, reported = run.history, run._as_reported()
     read = evaluated(reported)
-    said = [f"{_name(run.experiment)} {_ended(run)}: {len(history):,} of {run.experiment.rounds:,} rounds."]
+    name = label_of_parts(run.experiment) or run.experiment.name
+    said = [f"{name} {_ended(run)}: {len(history):,} of {run.experiment.rounds:,} rounds."]
     if changes := described(run.events):
         said.append(f"It is a branch: {changes}.")
     if spent := guarantee(run):
@@ -115,16 +117,6 @@ def html(run: StoredRun) -> str:
     drawn += "".join(f"<p><small>Note: {escape(note)}.</small></p>" for note in notes_of(run))
     place = f"{escape(automatic_values(run.experiment))} Run folder: <code>{escape(str(run.path))}</code>"
     return f'<div style="max-width:46rem"><p>{escape(" ".join(filter(None, said)))}</p>{drawn}<p>{place}</p></div>'
-
-
-def _name(e: Experiment) -> str:
-    """The default name does not follow the parts, so a method that was built from them gives its own."""
-    if e.name != type(e).model_fields["name"].default:
-        return e.name
-    from ...experiments.methods.algorithm import as_method  # imports parts that a first run does not need
-
-    method = as_method(e.method)
-    return method.label if method.defined() else e.name
 
 
 def _disparity(run: StoredRun) -> str:

@@ -16,6 +16,7 @@ from ...drawing.short_names import elided
 from ...experiments import labels
 from ...experiments.experiment import Experiment
 from ...experiments.labels.setting_texts import setting_text
+from ...experiments.methods.identity import label_of_parts
 from .differences import Settings, differing_choices, hashable, other_is_given, recipe_settings, settings
 
 WIDTH = 40
@@ -34,10 +35,12 @@ def run_names(experiments: Sequence[Experiment], most: int = WIDTH) -> list[str]
     >>> run_names([mean]), run_names([krum, mean, mean])
     (['FedAvg'], ['Krum', 'Mean', 'Mean (2)'])
     """
-    if len(experiments) == 1 and not (e := experiments[0]).name.endswith("-baseline"):
-        names = [choice_text({"name": method_name({"name": e.name})}, "name")]   # `settings` imports every part
+    methods = [{"name": label_of_parts(e) or method_name_of(e)} for e in experiments]
+    if len(experiments) == 1:
+        names = [choice_text(methods[0], "name")]   # `settings` imports every part
     else:
-        names = short_names([settings(json.loads(e.to_json())) for e in experiments], most=most)
+        runs = [settings(json.loads(e.to_json())) | method for e, method in zip(experiments, methods, strict=True)]
+        names = short_names(runs, most=most)
     found: list[str] = []
     for name in names:
         candidates = (with_number(name, n, most) for n in range(1, len(names) + 1))
@@ -116,6 +119,11 @@ def method_name(run: Settings) -> str:
         if any(recipe.get(path) not in (plain[path], hashable(run.get(path))) for path in METHOD_PARTS):
             return default
     return name
+
+
+def method_name_of(e: Experiment) -> str:
+    """The same for an experiment."""
+    return method_name(settings(json.loads(e.to_json())) if e.name.endswith("-baseline") else {"name": e.name})
 
 
 def _part(path: str, name: Any) -> Any:

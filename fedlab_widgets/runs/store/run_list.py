@@ -21,9 +21,10 @@ from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
 from ...core.events import Event
-from ..report.differences import differing, names, numbered, plain, settings
+from ...experiments.methods.identity import label_of_parts
+from ..report.differences import differing, hashable, names, numbered, plain, recipe_settings, settings
 from ..report.primary_metric import PrimaryMetric
-from ..report.run_names import short_names, with_number
+from ..report.run_names import METHOD_PARTS, short_names, with_number
 from .about import About
 from .event_log import complete_lines, parse
 from .folder_lock import has_writer
@@ -145,6 +146,17 @@ class Listed:
         """Where a branch's settings changed. The events of other runs are not read for this."""
         return self.end.branch_points if self.record is not None or (self.path / PARENT).exists() else ()
 
+    @cached_property
+    def method(self) -> dict[str, str]:
+        """Its label under the key "name", if the parts make a method that the default name hides."""
+        usual = recipe_settings("fedavg")
+        has_other_parts = any(hashable(self.settings.get(path)) != usual[path] for path in METHOD_PARTS)
+        if self.record is None and self.settings.get("name") == usual["name"] and has_other_parts:
+            with suppress(BadInput):
+                if label := label_of_parts(StoredRun(self.path).experiment):
+                    return {"name": label}
+        return {}
+
     @property
     def data(self) -> str:
         return plain(self.settings.get("task"))
@@ -242,7 +254,10 @@ def titles(runs: Sequence[Listed], apart: Sequence[str] = (), people: Sequence[s
     apart: settings that stand beside the name. people: whose each run is, where that does. labels: short names
     for people to read; otherwise the keys that programs use.
     """
-    by_settings = (short_names if labels else names)([run.settings for run in runs], apart)
+    if labels:
+        by_settings = short_names([run.settings | run.method for run in runs], apart)
+    else:
+        by_settings = names([run.settings for run in runs], apart)
     in_lab = [run.about.label if labels and not people else "" for run in runs]
     called = [run.about.title or label or with_branches(name, run.branch_points)
               for run, label, name in zip(runs, in_lab, by_settings, strict=True)]

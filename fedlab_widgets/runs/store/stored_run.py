@@ -68,7 +68,7 @@ class StoredRun:
     """
 
     _predictions: Predictions | None = None  # once `report.predictions.of_run` has read them
-    _holds_edited_model = False
+    _code_for_reading: list[str] | None = None  # of an edited model that may predict, but not train
 
     def __init__(self, path: str | Path, replicates: tuple | list = ()):
         self._folder = RunFolder.open(path)
@@ -343,7 +343,8 @@ class StoredRun:
         with suppress(BadInput):  # the weights do not depend on an intact event log
             events = self.events
         model = trained_model(self._folder, experiment, self._client_id(client), checkpoint, events)
-        self._holding(experiment, is_for_reading=strict is None)
+        self._note_model_code(experiment, strict)
+        self._holding(experiment)
         return model
 
     def _checkpoint(self, best: bool) -> str:
@@ -458,33 +459,38 @@ class StoredRun:
 
     # What is kept in memory
 
-    def _holding(self, experiment: Experiment, is_for_reading: bool = False) -> Self:
+    def _holding(self, experiment: Experiment) -> Self:
         """This run, which from now on keeps the user's objects alive, and its models' revisions.
 
         Args:
             experiment: The recorded experiment, with these in it.
-            is_for_reading: Whether its model may have been edited without the user's consent to train it.
         """
-        if not is_for_reading:
-            self._holds_edited_model = False
-        elif code_versions(experiment.net) != code_versions(self.experiment.net):
-            self._holds_edited_model = True
         if any(isinstance(part, UserObject) or part._hub_fields for part in parts_in(experiment)):
             self.experiment = experiment
         return self
 
-    def _supply(self, objects: Mapping[str, Any]) -> None:
-        """Warn if the model's code is not the recorded one, and keep the objects that a user passed.
+    def _supply(self, objects: Mapping[str, Any], strict: bool | None = True) -> None:
+        """Check that the model's code is the recorded one, and keep the objects that a user passed.
 
         Args:
             objects: The user's own objects by slot, such as `net`. It may be empty.
+            strict: As in `model`. What explains the run's own results needs the code that gave them.
         """
-        experiment = supplied(self._folder, self.experiment, objects, strict=None, used=("net",))
-        self._holding(experiment, is_for_reading=True)
+        experiment = supplied(self._folder, self.experiment, objects, strict, used=("net",))
+        self._note_model_code(experiment, strict)
+        self._holding(experiment)
+
+    def _note_model_code(self, experiment: Experiment, strict: bool | None) -> None:
+        """Remember an edited model that was accepted by default. With strict=False, it may train too."""
+        code = _model_code(experiment)
+        if strict is False:
+            self._code_for_reading = None
+        elif code != _model_code(self.experiment) and code != _model_code(self._folder.experiment()):
+            self._code_for_reading = code
 
     def _require_recorded_model(self, objects: Mapping[str, Any]) -> None:
         """Raise BadInput if an edited model that was only read would train, because `objects` has no other."""
-        if self._holds_edited_model and "net" not in objects:
+        if "net" not in objects and _model_code(self.experiment) == self._code_for_reading:
             raise BadInput(
                 f"net = {self.experiment.net.title} was edited since this run; to continue training, pass the original "
                 "as net, or this one with strict=False"
@@ -496,7 +502,7 @@ class StoredRun:
         run = type(self)(self.path, replicates)
         if "experiment" in vars(self):
             run._holding(self.experiment)
-            run._holds_edited_model = self._holds_edited_model
+            run._code_for_reading = self._code_for_reading
         return run
 
     def _forget_record(self) -> None:
@@ -505,3 +511,7 @@ class StoredRun:
             is_cached = isinstance(getattr(type(self), name, None), cached_property)
             if is_cached and name != "experiment":
                 vars(self).pop(name, None)
+
+
+def _model_code(e: Experiment) -> list[str]:
+    return [version for name, version in code_versions(e).items() if name.startswith("net ")]

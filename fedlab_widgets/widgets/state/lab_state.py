@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import operator
 import traceback
 from collections.abc import Iterator
@@ -19,8 +18,7 @@ from ...core.machine import give_back
 from ...engine.build_world import pack_rows
 from ...experiments.experiment import Experiment
 from ...runs.quick_try import cut
-from ...runs.report.differences import settings as settings_of
-from ...runs.report.run_names import method_name
+from ...runs.report.run_names import method_name_of
 from ...runs.run import Run
 from .branching import Branching
 from .history import History
@@ -275,7 +273,7 @@ class LabState(traitlets.HasTraits):
                 if not _differ(e, self.settings.experiment):
                     return
             if e.name.endswith("-baseline"):  # that name is in no menu
-                e = e.changed(name=method_name(settings_of(json.loads(e.to_json()))))
+                e = e.changed(name=method_name_of(e))
             self.settings.load(e)
 
     def code(self) -> str:

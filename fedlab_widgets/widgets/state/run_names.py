@@ -12,7 +12,7 @@ from ...experiments.experiment import Experiment
 from ...runs.report.run_names import run_names, with_number
 from ...runs.store.lineage import branchings, experiment_in
 from ..kit import field_texts
-from .run_changes import changes
+from .run_changes import worded_choices
 from .run_entry import RunEntry
 
 LONGEST = 32  # characters of a name that lists changes
@@ -31,12 +31,14 @@ def names_for(run: RunEntry, origin: RunEntry | None, reference: RunEntry | None
         return [name]
     if origin is None or reference is None:
         return [*run_names([e]), elided(without_folders(field_texts.title(e.task)), LONGEST)]
-    latest, every = changes(reference.experiment, e), changes(origin.experiment, e)
+    latest, every = worded_choices(reference.experiment, e), worded_choices(origin.experiment, e)
     if not (latest and every):  # a repetition, which is numbered
         twin = origin if latest else reference
         return [twin.label] if twin.experiment.name == e.name else [*run_names([e]), twin.label]
     # A change back to the origin's value goes unnamed. One within an entry, such as DP-SGD's ε, is only in `latest`.
-    undone = {each.key for each in changes(origin.experiment, reference.experiment)} - {each.key for each in every}
+    undone = {each.key for each in worded_choices(origin.experiment, reference.experiment)} - {
+        each.key for each in every
+    }
     named = [*(each for each in latest if each.key not in undone), *every]
     return [_listed([*dict.fromkeys(without_folders(each.name) for each in named)])]
 

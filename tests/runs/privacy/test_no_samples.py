@@ -18,7 +18,7 @@ from fedlab_widgets.runs import trackers
 from fedlab_widgets.runs.report.differences import differing, settings
 from fedlab_widgets.runs.report.run_names import run_names
 from fedlab_widgets.widgets.share.menus import stated
-from fedlab_widgets.widgets.state.run_changes import changes
+from fedlab_widgets.widgets.state.run_changes import worded_choices
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 X = np.random.default_rng(0).uniform(10, 90, size=(60, 3)).round(4)
@@ -52,7 +52,7 @@ def closure():
 def texts_of(e, base):
     """What is said of an experiment before it runs."""
     parts = [part.phrase() for part in (e.net, e.local, e.aggregate)]
-    return [stated(e), run_names([base, e], 400), settings(json.loads(e.to_json())), changes(base, e), *parts,
+    return [stated(e), run_names([base, e], 400), settings(json.loads(e.to_json())), worded_choices(base, e), *parts,
             trackers._settings(SimpleNamespace(experiment=e)), _prompt("faster", (), e)]
 
 

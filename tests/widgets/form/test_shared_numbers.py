@@ -4,12 +4,12 @@ import pytest
 from pydantic import Field
 
 import fedlab_widgets as fl
-from fedlab_widgets.widgets.state.run_changes import changes
+from fedlab_widgets.experiments.shared_numbers import kept_numbers
+from fedlab_widgets.widgets.state.run_changes import worded_choices
 from fedlab_widgets.widgets.state.settings.first_screen import choose
 from fedlab_widgets.widgets.state.settings.lesson_controls import lesson_controls
 from fedlab_widgets.widgets.state.settings.main_controls import controls
 from fedlab_widgets.widgets.state.settings.settings import Settings
-from fedlab_widgets.widgets.state.settings.shared_numbers import kept_numbers
 
 from ...cells import run_cell
 
@@ -33,7 +33,7 @@ def test_a_users_version_and_the_built_in_keep_each_others_numbers(cls, numbers,
         before = settings.experiment
         choose(settings, cls.slot, part.name)
         assert getattr(settings.experiment, cls.slot) == part
-        assert len(changes(before, settings.experiment)) == 1
+        assert len(worded_choices(before, settings.experiment)) == 1
 
 
 def test_a_number_with_another_default_or_beyond_the_limits_is_dropped():
@@ -57,5 +57,5 @@ def test_a_lesson_shows_a_methods_own_numbers_and_not_its_unused_learning_rate()
 
 def test_an_edited_number_counts_beside_the_new_entry():
     own = run_cell(fl.source(fl.Gaussian)).MyGaussian(clip=0.5)
-    found = changes(PRIVATE.changed(privatise=own), PRIVATE.changed(privatise=fl.Gaussian()))
+    found = worded_choices(PRIVATE.changed(privatise=own), PRIVATE.changed(privatise=fl.Gaussian()))
     assert [change.key for change in found] == ["privatise", "privatise.clip"]

@@ -10,13 +10,12 @@ from scipy import stats
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, Started
 from fedlab_widgets.drawing.chart import COLOURS
-from fedlab_widgets.runs.comparison.rule import least_sampling_error
 from fedlab_widgets.runs.report.client_results import MOST, ClientResults
 from fedlab_widgets.runs.store.run_list import find
 from fedlab_widgets.widgets.runs.comparison import Ticked
 from fedlab_widgets.widgets.state.baselines import baseline_of
 from fedlab_widgets.widgets.state.curves.actions import REPEATS
-from fedlab_widgets.widgets.state.run_changes import Relation, changes, nearest, relation
+from fedlab_widgets.widgets.state.run_changes import Relation, nearest, relation, worded_choices
 from fedlab_widgets.widgets.state.settings.main_controls import CONTROLS
 
 from .test_what_the_screen_shows import ask, chips, page_of
@@ -36,9 +35,14 @@ CENTRAL = {"privatise": fl.Gaussian(epsilon=3.0), "aggregate": fl.Mean(weights="
     ({}, {"schedule.sampler": fl.Fixed(m=5)}, ["Participation 50%"]),
     ({}, {"aggregate.weights": "uniform"}, ["Weights: uniform"]), ({}, {"name": "another"}, []),
     ({"fairness": fl.ParityPenalty()}, {"fairness": fl.ParityPenalty(weight=3)}, ["Penalty weight 3"]),
-    ({"aggregate": "median"}, {"method": fl.FedProx(), "aggregate": "mean"}, ["FedProx", "Mean"])])
+    ({"aggregate": "median"}, {"method": fl.FedProx(), "aggregate": "mean"}, ["FedProx", "Mean"]),
+    ({}, {"server": fl.Adaptive()}, ["FedAdam"]),
+    ({"name": "mine"}, {"name": "mine", "local.correct": fl.Proximal(), "aggregate": "median"}, ["FedProx", "Median"]),
+    ({"method": fl.FedProx()}, {"method": fl.FedProx(), "personalise": fl.FineTune()}, ["Local fine-tuning"]),
+    ({"method": fl.FedLC()}, {"method": fl.FedLC(), "local.lr": 0.5}, ["Learning rate 0.5"])])
 def test_only_the_users_choices_count(before, after, names):
-    assert sorted(change.name for change in changes(USUAL.changed(**before), USUAL.changed(**after))) == sorted(names)
+    found = worded_choices(USUAL.changed(**before), USUAL.changed(**after))
+    assert sorted(choice.name for choice in found) == sorted(names)
 
 
 @pytest.mark.slow
@@ -50,7 +54,7 @@ def test_a_featured_choice_is_one_change_in_its_menus_words(screen, key):
         s.lab.form.show(USUAL)
         e = s.set(**{key: value})
         if dict(e) != dict(USUAL) and s.notice["kind"] != "conflict":
-            first, *more = changes(USUAL, e)
+            first, *more = worded_choices(USUAL, e)
             assert (first.key, first.name) == (key, labels[value]) and first.text.startswith(CONTROLS[key][0])
             assert [change.key for change in more] == ["local.batch"] * e.partition.splits_columns, value
             assert relation(e, USUAL).distance == 1 + len(more)
@@ -170,14 +174,16 @@ def test_both_runs_are_repeated_with_further_seeds(screen, tmp_path):
     s.start()
     attack = s.set(attack="sign_flip").attack
     s.start()
-    said, gains = repeated(s.lab), []
+    said, gains, terms = repeated(s.lab), [], []
     for seed in range(5, 5 + REPEATS):
         plain = fl.run(DIGITS.changed(seed=seed), tmp_path / f"a{seed}", progress=False)
         attacked = fl.run(plain.experiment.changed(attack=attack), tmp_path / f"b{seed}", progress=False)
         gains.append(100 * (attacked.history.accuracy.iloc[-1] - plain.history.accuracy.iloc[-1]))
+        before, after = (run.predict(on="test") for run in (plain, attacked))
+        terms.append(100.0 * (after.predictions == after.targets) - 100.0 * (before.predictions == before.targets))
     half = stats.t.ppf(0.975, REPEATS - 1) * stats.sem(gains)
-    test_samples = plain.events[0].test_rows   # which all seeds share
-    half = max(half, 100 * stats.norm.ppf(0.975) * least_sampling_error(np.mean(gains) / 100, test_samples))
+    by_sample = np.mean(terms, axis=0)   # all seeds share the test samples
+    half = max(half, stats.norm.ppf(0.975) * np.sqrt((by_sample**2).sum() + 2 * 100**2) / len(by_sample))
     assert f"[{np.mean(gains):+.1f} ± {half:.1f}]".replace("-", "−") in said
 
 

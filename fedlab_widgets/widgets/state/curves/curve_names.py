@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from ....drawing.short_names import elided
 from ....runs.report.run_names import with_number
-from ..run_changes import changes
+from ..run_changes import worded_choices
 from ..run_names import LONGEST
 from ..settings.main_controls import controls
 from ..settings.trial import USUAL
@@ -30,7 +30,7 @@ def _differences(other: CurveSweep, curve: CurveSweep) -> list[str]:
     shared = [value for value in curve.cells if value in other.cells]
     pairs = [(other.cells[value], curve.cells[value]) for value in shared if other.cells[value] != curve.cells[value]]
     before, after = pairs[(len(pairs) - 1) // 2] if pairs else (other.settings, curve.settings)
-    return [change.name for change in changes(before, after)]
+    return [change.name for change in worded_choices(before, after)]
 
 
 def _common_choices(curve: CurveSweep) -> list[str]:

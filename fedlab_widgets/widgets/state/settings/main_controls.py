@@ -12,6 +12,7 @@ from ....core.spec.auto import AUTO, auto_names
 from ....core.spec.part import Part, built_in_name
 from ....experiments.experiment import Experiment
 from ....experiments.labels import EXAMPLES, method_label
+from ....experiments.methods.identity import label_of_parts
 from ....experiments.paths import value_at, within
 from ....experiments.remedies import remedies
 from ....parts.partition.base import Partition
@@ -75,6 +76,7 @@ def controls(e: Experiment, clients: int | None) -> dict[str, Control]:
     private_at, private = privacy_part(e)
     share = _malicious_share(e, clients)
     method = translate("FedAvg (example)") if e.name in EXAMPLES else translate_label(method_label(e.name))
+    method = translate_label(label_of_parts(e)) or method
     own = "" if built_in_name(e.local) else OWN + menu_key(e.local)
     return {
         "task": _menu("task", e.task), "clients": Control("number", clients, count),

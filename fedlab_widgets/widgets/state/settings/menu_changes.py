@@ -15,6 +15,7 @@ from ....experiments.paths import value_at
 from ....experiments.privacy_choice import budget_of, with_dp_sgd, without_dp_sgd
 from ....experiments.recipes import BOOK
 from ....experiments.remedies import remedies, taken_out
+from ....experiments.shared_numbers import chosen_part, kept_numbers
 from ....parts.encode.secure_sum import SecureSum
 from ....parts.local.base import Local
 from ....parts.schedule.samplers import Fixed, InTurn, Poisson
@@ -26,7 +27,6 @@ from .main_controls import clients_path, controls, privacy_part, sampling
 from .menu_entries import entry_of, place_of
 from .method_changes import is_scenario, kept_guarantee, method_changes
 from .privacy_questions import DP_SGD, DP_SGD_LABELS
-from .shared_numbers import chosen_part, kept_numbers
 from .trial import DATA, USUAL, Changes, beside, tried
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from functools import lru_cache
 from itertools import combinations
 from typing import Any, NamedTuple
 
@@ -16,8 +15,9 @@ from ....core.spec.part import Part, Spec, built_in_name, paths_in
 from ....drawing.short_names import elided
 from ....experiments import labels
 from ....experiments.editing import replace
-from ....experiments.experiment import Experiment, Unchecked
+from ....experiments.experiment import Experiment
 from ....experiments.labels.setting_texts import setting_text
+from ....experiments.methods.identity import with_method
 from ....experiments.paths import value_at
 from ....experiments.remedies import remedies
 from ....experiments.supplied import hidden_fields
@@ -86,20 +86,6 @@ def _reset(e: Experiment, *differences: _Difference) -> Experiment | str:
         with suppress(BadInput):   # an inner partition that was reset held the number of clients
             new = new.changed(**{after: value_at(e, before)})
     return new
-
-
-@lru_cache(maxsize=64)
-def with_method(name: str) -> Experiment:
-    """The default experiment after a choice in the Method menu. A recipe that is only a scenario hides nothing."""
-    if name == USUAL.name or name not in labels.table("methods")["methods"]:
-        return USUAL
-    from ....experiments.methods.recipes import is_method, recipe_changes  # these import every part
-    from ....experiments.methods.swap import swap
-
-    if not is_method(name):
-        return USUAL
-    new, _, rest = swap(USUAL, recipe_changes(USUAL, name))
-    return replace(new, rest, Unchecked)
 
 
 class _Comparison:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from ....core.errors import BadInput
-from ....core.spec.part import Part
-from ....experiments.experiment import Experiment
+from ..core.errors import BadInput
+from ..core.spec.part import Part
+from .experiment import Experiment
 
 
 def chosen_part(e: Experiment, slot: str) -> tuple[str, Part] | None:
