@@ -218,7 +218,8 @@ def test_independent_edits_commute(stride):
         second = random_edit(rng)
         if slot_of(first) == slot_of(second) or "method" in first | second and separate(e)[0].get("local"):
             continue  # the same slot, in which a dotted path may name a field of the method
-        if replaces_method(first | second):
+        takes_method_apart = (first | second).keys() & METHOD_SLOTS & as_method(e.method).defined().keys()
+        if replaces_method(first | second) or takes_method_apart:
             continue
         results = [quietly(e, first, second), quietly(e, second, first), quietly(e, first | second)]
         if None not in results[:2]:

@@ -61,7 +61,7 @@ def test_the_model_needs_only_a_matching_module(killed, refused):
     run, cnn = killed(CNN), architectures.cnn
     refused(run.model, "net=")
     refused(lambda: run.model(net=cnn()), "does not match", "4.weight")
-    refused(lambda: run.model(net=cnn(nn.BatchNorm2d(4), nn.Tanh())), "does not match", "strict=False")
+    refused(lambda: run.model(net=cnn(nn.BatchNorm2d(4), nn.Tanh()), strict=True), "does not match", "strict=False")
     refused(lambda: run.model(net=cnn), "instance")
     given = cnn(nn.BatchNorm2d(4), nn.Dropout2d(0.3)).eval()
     model = run.model(net=given)

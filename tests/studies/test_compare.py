@@ -61,7 +61,8 @@ def test_more_groups_are_each_held_against_the_first(tmp_path):
 def test_epsilon_comes_with_its_delta_and_unit(runs):
     figure, spent = fl.compare(runs, "epsilon"), runs["private"].history.epsilon
     assert figure.data["mean"].tolist() == spent.tolist() and set(figure.data.run) == {"private"}
-    assert "per client, δ = 1e-05. No finite ε: b; a." in figure.figure.layout.annotations[-1].text.replace("<br>", " ")
+    note = figure.figure.layout.annotations[-1].text.replace("<br>", " ")
+    assert "per client, δ = 1e-05 (central DP). No finite ε: b; a." in note
     folder = runs["a"].path.parent
     assert f"<td>no DP</td><td>ε = {spent.iloc[-1]:.3g}, δ = 1e-05 per client" in comparison(find(folder))
     assert [row["epsilon"] for row in RunsTable(folder).table["rows"]] == [f"{spent.iloc[-1]:.3g}", "–", "–"]

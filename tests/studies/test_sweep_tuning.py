@@ -51,6 +51,18 @@ def test_each_method_and_setting_gets_the_best_candidate_of_an_independent_searc
 
 
 @pytest.mark.slow
+def test_a_new_search_scores_the_last_rounds_and_a_stored_one_the_last(tmp_path):
+    base = BASE.changed(rounds=12)
+    curve = fl.run(base.changed(seed=1000, **{"local.lr": 0.1}), tmp_path / "run", progress=False).history.mean_client
+    assert curve.iloc[-3:].mean() != curve.iloc[-1]
+    new = tuned(tmp_path / "new", rates=[0.1, 1], base=base)
+    assert new.trials.validation[0] == pytest.approx(curve.iloc[-3:].mean())
+    (tmp_path / "stored/tuning/trials/FedAvg").mkdir(parents=True)   # where earlier releases have their trials
+    stored = tuned(tmp_path / "stored", rates=[0.1, 1], base=base)
+    assert stored.trials.validation[0] == pytest.approx(curve.iloc[-1])
+
+
+@pytest.mark.slow
 def test_the_test_set_has_no_say(tmp_path):
     x = np.random.default_rng(0).normal(size=(300, 2)).astype("float32")
     y = (x[:, 0] > 0).astype(int)
@@ -148,7 +160,7 @@ def test_a_client_that_takes_no_part_has_no_say(tmp_path, kind):
 @pytest.mark.slow
 def test_a_search_of_an_earlier_version_continues_as_it_began_unless_seeds_are_given(tmp_path):
     tuned(tmp_path, rates=[0.1, 1])
-    shutil.move(tmp_path / "tuning/trials/FedAvg", tmp_path / "tuning")
+    shutil.move(tmp_path / "tuning/trials/last-rounds/FedAvg", tmp_path / "tuning")
     written = {path: path.read_bytes() for path in tmp_path.rglob("events.jsonl")}
     with pytest.warns(match="tune_seeds"):
         assert tuned(tmp_path, rates=[0.1, 1], tune_seeds=None).trials.validation_std.isna().all()
