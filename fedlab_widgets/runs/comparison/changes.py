@@ -73,7 +73,7 @@ def setting_changes(before: Experiment, after: Experiment) -> list[Change]:
     if any(change.cause == Cause.METHOD for change in found):
         found.insert(0, Change(METHOD, *(method.value for method in causes.methods)))
     if any(change.cause == Cause.RECIPE for change in found):
-        found.insert(0, Change("name", *causes.names))
+        found.insert(0, Change("name", causes.names[0], causes.names[1]))
     return found
 
 

@@ -1,8 +1,9 @@
-"""Names runs after what tells them apart."""
+"""Names runs and curves after what tells them apart."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from ...core.events import Event
 from ...core.language import translate
@@ -14,8 +15,14 @@ from ...runs.store.lineage import branchings, experiment_in
 from ..kit import field_texts
 from .run_changes import worded_choices
 from .run_entry import RunEntry
+from .settings.main_controls import controls
+from .settings.trial import USUAL
+
+if TYPE_CHECKING:
+    from .curves.curve_sweep import CurveSweep
 
 LONGEST = 32  # characters of a name that lists changes
+MENUS = ("method", "aggregate", "fairness", "privatise", "encode")
 
 
 def names_for(run: RunEntry, origin: RunEntry | None, reference: RunEntry | None) -> list[str]:
@@ -61,6 +68,36 @@ def chip_names(runs: Sequence[tuple[str, Experiment, Sequence[Event]]]) -> list[
         for i, name in zip(alike, run_names([runs[i][1] for i in alike], max(38 - len(shared), 16)), strict=True):
             names[i] = f"{shared}, {name}" if shared else name
     return [with_number(name, names[:i].count(name) + 1) if name in names[:i] else name for i, name in enumerate(names)]
+
+
+def curve_names(curves: Sequence[CurveSweep]) -> list[str]:
+    """Each curve is named after what tells it from the first, and the first after what tells it from the second.
+
+    What counts is what their runs trained with. The lab's settings can differ from that, since a value sets some.
+    """
+    names: list[str] = []
+    for curve in curves:
+        others = [other for other in curves if other is not curve]
+        words = _curve_differences(others[0], curve) if others else []
+        name = elided(", ".join(words or _common_choices(curve)), LONGEST)
+        names.append(with_number(name, len(names) + 1) if name in names else name)
+    return names
+
+
+def _curve_differences(other: CurveSweep, curve: CurveSweep) -> list[str]:
+    shared = [value for value in curve.cells if value in other.cells]
+    pairs = [(other.cells[value], curve.cells[value]) for value in shared if other.cells[value] != curve.cells[value]]
+    before, after = pairs[(len(pairs) - 1) // 2] if pairs else (other.settings, curve.settings)
+    return [change.name for change in worded_choices(before, after)]
+
+
+def _common_choices(curve: CurveSweep) -> list[str]:
+    """The entries other than the defaults that all values share; or else their method or dataset."""
+    usual = controls(USUAL, None)
+    first, *rest = (controls(e, None) for e in curve.cells.values() or [curve.settings])
+    shared = [key for key in MENUS if key != curve.axis.key and all(each[key] == first[key] for each in rest)]
+    chosen = [first[key].text for key in shared if first[key].value not in ("", usual[key].value)]
+    return [*dict.fromkeys(chosen)] or [first["method" if {"method", "aggregate"} <= {*shared} else "task"].text]
 
 
 def _branch_name(e: Experiment, events: Sequence[Event]) -> str:

@@ -50,7 +50,7 @@ def compared(records, before, after):
 def with_effects(record, effects, **fields):
     """A difference with these (before, after, margin) by metric."""
     effects = {name: Effect(describe(name), *values) for name, values in effects.items()}
-    return replace(Contrast([record], [record]).at(), effects=effects, **fields)
+    return replace(Contrast([record], [record]).at(), effects=effects, findings=(), **fields)
 
 
 def colours(said):

@@ -13,12 +13,12 @@ from ....core.user_code.user_objects import refreshed
 from ....experiments.experiment import Experiment
 from ....runs.run import Run
 from ....studies.response.curve import Curve
+from ..run_names import curve_names
 from ..settings.client_roles import client_count
 from ..settings.derivation import Choices
 from ..settings.settings import Settings
 from .axis import Axis
 from .code import as_python
-from .curve_names import curve_names
 from .curve_sweep import CurveSweep
 from .training import Training
 
