@@ -387,6 +387,7 @@ class Run(StoredRun):
         best: bool = False,
         thresholds: bool = True,
         plugged_in: bool = False,
+        **objects: Any,
     ) -> Path:
         """Export the model of `predict` to a new folder that works without FedLab Widgets.
 
@@ -397,6 +398,7 @@ class Run(StoredRun):
             path: The folder to create.
             client: As in `predict`, like `best`, `thresholds` and `plugged_in`. An offsite export has the withheld
                 blocks only with `plugged_in=True`.
+            **objects: As in `model`.
 
         Returns:
             The folder. Example: `run.save_model("model", client="cleveland")`.
@@ -408,6 +410,8 @@ class Run(StoredRun):
         from .export.final_model import final_model
         from .export.save_model import save_model
 
+        if objects:
+            self._supply(objects, strict=None)
         with cpu_only(self.events):
             model = final_model(self, client, best, thresholds, plugged_in)
             return save_model(model, Path(path).expanduser(), self)

@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..core.events import Started
 from ..core.text import listed
-from ..experiments.labels import capitalised
+from ..experiments.labels import capitalised, path_label
+from ..parts.fairness.base import PARTIAL
+from ..runs.notices import Notices, topic
 from ..runs.report.methods_text import _guarded, _setup, _software, with_references
 from ..runs.run import Run
 
@@ -45,20 +47,37 @@ def sweep_text(sweep: Sweep) -> str:
     if not cells:
         return f"No run in {sweep.path} has finished, so there is nothing to report."
     runs = [run for its in cells.values() for run in its]
-    statements = _by_cells({cell: _sentences(Run(its[0].path, its[1:])) for cell, its in cells.items()})
+    statements = _by_cells({cell: _sentences(its) for cell, its in cells.items()})
     shared = statements.pop(tuple(cells), [])
 
-    choices = " with every choice of ".join(f"{_spoken(axis)} ({listed(names)})" for axis, names in sweep.axes.items())
+    labels = [path_label(runs[0].experiment, axis) for axis in sweep.axes]
+    choices = " and ".join(
+        f"{label} ({listed(names)})" for label, names in zip(labels, sweep.axes.values(), strict=True)
+    )
     lost = len(sweep.data) + len(sweep.missing) - len(runs)
     unfinished = f", and {lost:,} that did not finish" if lost else ""
-    opening = f"We ran every choice of {choices}: {len(runs):,} runs{unfinished}."
-    paragraph = " ".join([opening, *sweep.notes, *shared, *_software(runs, _started(runs[0]))])
-    table = _table(statements, [*cells], [*map(_spoken, sweep.axes)])
-    return with_references("\n\n".join(filter(None, (paragraph, table))), (its[0].experiment for its in cells.values()))
+    opening = (
+        f"We ran every {'combination' if len(labels) > 1 else 'choice'} of {choices}: {len(runs):,} runs{unfinished}."
+    )
+    paragraph = " ".join([opening, *shared, *_software(runs, _started(runs[0]))])
+    table = _table(statements, [*cells], labels)
+    text = "\n\n".join(filter(None, (paragraph, table, " ".join(sweep.notes))))
+    return with_references(text, (its[0].experiment for its in cells.values()))
 
 
-def _sentences(run: Run) -> list[str]:
-    return [*_setup(run, _started(run)), *_guarded(run, _started(run))]
+def _sentences(runs: Sequence[Run]) -> Iterator[str]:
+    """What is true of one cell's runs. What depends on the seed is stated for the first."""
+    first, *others = ([*_setup(run, _started(run))] for run in runs)
+    whole = Run(runs[0].path, [*runs[1:]])
+    for sentence in _setup(whole, _started(whole)):
+        depends_on_seed = sentence in first and any(sentence not in each for each in others)
+        yield f"With seed {whole.experiment.seed}, {sentence[0].lower()}{sentence[1:]}" if depends_on_seed else sentence
+    yield from _guarded(whole, _started(whole))
+
+    by_run = [[*notices.findings(), *notices.findings(PARTIAL)] for notices in (Notices(run.events) for run in runs)]
+    for finding in {topic(finding): finding for each in reversed(by_run) for finding in each}.values():
+        is_same = all(finding in each for each in by_run)
+        yield f"{'Each run' if is_same else 'A run'} warned that {finding}."
 
 
 def _started(run: Run) -> Started:
@@ -94,12 +113,20 @@ def _clauses(sentence: str) -> Iterator[Clause]:
 
 def _sentence(clauses: Iterable[Clause]) -> str:
     first, *others = clauses
-    opening = first.text.removeprefix("and ")
-    if opening != first.text and first.context[0].startswith(SERVER):
-        opening = SERVER + opening
-    if first.joint:
-        opening = capitalised(opening)
+    opening = _standing_alone(first) if first.joint else first.text
     return opening + "".join(clause.joint + clause.text for clause in others) + "."
+
+
+def _standing_alone(clause: Clause) -> str:
+    """A clause from inside a sentence, with the subject or object that it had there."""
+    text, lead = clause.text.removeprefix("and "), clause.context[0].lower() if clause.context else ""
+    if text.startswith(SERVER):
+        text = re.sub(r" them\b", " the updates", text, count=1).replace(" their ", " the updates' ", 1)
+    elif lead.startswith(SERVER) and text != clause.text:
+        text = SERVER + text
+    elif lead.startswith("clients ") and text.startswith("with "):
+        text = f"clients trained {text}"
+    return capitalised(text)
 
 
 def _table(statements: Mapping[tuple[Cell, ...], Sequence[str]], cells: Sequence[Cell], axes: Sequence[str]) -> str:
@@ -128,12 +155,8 @@ def _label(some: Collection[Cell], cells: Sequence[Cell], axes: Sequence[str]) -
     included = [cell for cell in cells if all(cell[i] in names for i, names in choices.items())]
     if len(included) > len(some):
         return "; ".join(_label([cell], cells, axes) for cell in some)
-    return capitalised(", with ".join(f"{axes[i]} {listed(names)}" for i, names in choices.items()))
+    return ", ".join(f"{axes[i]}: {listed(names)}" for i, names in choices.items())
 
 
 def _escaped(text: str) -> str:
     return " ".join(text.replace("|", "\\|").split())
-
-
-def _spoken(axis: str) -> str:
-    return axis.replace("_", " ").replace(".", " ")

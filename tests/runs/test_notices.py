@@ -82,7 +82,8 @@ def test_an_edited_class_predicts_and_exports_with_a_warning_but_does_not_resume
     with pytest.warns(UserWarning, match="Edited"):
         assert (run.predict(x, net=Edited()) == expected).all()
     assert isinstance(run.model(), Edited)
-    run.save_model(tmp_path / "model")
+    with pytest.warns(UserWarning, match="Edited"):
+        fl.open_run(run.path).save_model(tmp_path / "model", net=Edited())
     for refused in (
         lambda: run.resume(rounds=3),
         lambda: run.branch(round=1),
@@ -103,3 +104,15 @@ def test_a_hook_cannot_assign_a_weight_that_would_have_no_effect(tmp_path):
 
     with pytest.raises(fl.BadInput, match="reply.weight"):
         fl.run(SETTING.changed(method=Reweighting()), tmp_path / "run", progress=False, workers=1)
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_a_sweeps_text_gives_warnings_and_facts_only_for_the_runs_that_have_them(tmp_path):
+    e = SETTING.changed(partition=fl.Dirichlet(), local=fl.SGD().private(delta=0.2))
+    found = fl.sweep(e, {"attack": [None, fl.SignFlip(liars=0.04)]}, seeds=2, out=tmp_path, progress=False, workers=1)
+    paragraph, table, *_ = found.methods_text().split("\n\n")
+    of_all, of_attack = (fl.open_run(found.path / found.data.folder.iloc[i]).warnings for i in (0, 2))
+    (own,) = {*of_attack} - {*of_all}
+    assert of_all[0][:35] in paragraph and own[:35] in table and own[:35] not in paragraph
+    assert "seed 0, each client had" in paragraph

@@ -6,6 +6,7 @@ from dataclasses import replace
 import numpy as np
 import pandas as pd
 import pytest
+import torch
 from sklearn import metrics
 
 import fedlab_widgets as fl
@@ -146,3 +147,26 @@ def test_a_model_that_ranks_well_is_not_likened_to_a_constant_at_any_prevalence(
     good = trained(setting(threshold < RISK), tmp_path, rounds=15)
     useless = trained(setting(np.random.default_rng(2).permutation(threshold < RISK)), tmp_path, rounds=15)
     assert ["better than a constant" in fl.difference(run, run).constant[0] for run in (good, useless)] == [False, True]
+
+
+@pytest.mark.slow
+def test_what_a_model_of_a_rare_outcome_predicts_decides_about_its_gaps_and_a_backdoor(tmp_path):
+    e = setting(RISK > 3).changed(net=fl.Logistic(), rounds=10)
+    good = trained(e, tmp_path, **{"local.lr": 0.5})
+    erratic = trained(e, tmp_path, **{"local.lr": 30, "local.steps": 50})
+    timid = trained(e, tmp_path, **{"local.lr": 0.07, "local.weight_decay": 1})
+    assert erratic.reported["loss"] > 0.4 and timid.predict(on="test").predictions.mean() < 0.005
+    assert ["parity_gap" in fl.difference(good, run).withheld for run in (erratic, timid)] == [False, True]
+
+    for liars in (0, 0.25):
+        attacked = trained(timid.experiment, tmp_path, attack=fl.Backdoor(liars=liars, target=0))
+        assert attacked.reported["attack_success"] > 0.5 and not fl.difference(timid, attacked).findings
+
+
+@pytest.mark.slow
+def test_balanced_accuracy_is_compared_if_only_one_run_has_class_weights(tmp_path):
+    weighted = setting(RISK > 3, loss=torch.nn.CrossEntropyLoss(weight=torch.tensor([1.0, 8.0])))
+    runs = trained(setting(RISK > 3), tmp_path), trained(weighted, tmp_path)
+    expected = [metrics.balanced_accuracy_score(s.targets, s.predictions) for s in (r.predict(on="test") for r in runs)]
+    effect = fl.difference(*runs).effects["test_balanced_accuracy"]
+    assert [effect.before, effect.after] == pytest.approx(expected) and effect.verdict == "better"

@@ -46,12 +46,12 @@ def test_the_methods_text_says_once_what_all_runs_share_and_names_the_rest(found
     shared, table, references = text.split("\n\n")
     rows = dict(line.strip("| ").split(" | ") for line in table.splitlines()[2:])
     assert references.count("Yin et al. (2018)") == 1
-    assert all(fact in shared for fact in ("attack (none and sign flip)", "aggregate (mean and median): 8 runs."))
+    assert all(fact in shared for fact in ("Attack (none and sign flip)", "Aggregator (mean and median): 8 runs."))
     assert found.experiment.local.phrase() in shared and "2 rounds" in shared
     flipped = fl.SignFlip(scale=8).phrase()
-    assert [*rows] == ["Attack sign flip", "Aggregate mean", "Aggregate median"]
-    assert rows["Attack sign flip"] == f"Of the 4 clients, 1 was malicious: it {flipped}."
-    assert "median" in rows["Aggregate median"] and text.count("We used the 8 × 8 digits") == 1
+    assert [*rows] == ["Attack: sign flip", "Aggregator: mean", "Aggregator: median"]
+    assert rows["Attack: sign flip"] == f"Of the 4 clients, 1 was malicious: it {flipped}."
+    assert "median" in rows["Aggregator: median"] and text.count("We used the 8 × 8 digits") == 1
 
 
 @pytest.mark.slow

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from ...core.errors import BadInput
 from ...core.spec.part import Part, parts_in
 from ...core.text import listed
-from ..editing import Changes, lost_classes
+from ..editing import Changes, edit, lost_classes
 from ..experiment import Experiment
 from ..labels import value_label
 from ..paths import has_path, value_at
@@ -54,6 +55,10 @@ def dropped_choices_notice(e: Experiment, changes: Changes, new: Experiment) -> 
     if not slots:
         return ""
     values = listed([f"{slot} = {getattr(e, slot)!r}" for slot in slots])
+    try:
+        edit(e, {**changes, **{slot: getattr(e, slot) for slot in slots}})
+    except BadInput:
+        return f"The new method has removed {values}, with which it cannot be combined."
     arguments = ", ".join(f"{slot}=experiment.{slot}" for slot in slots)
     return f"The new method has removed {values}. To keep that, write changed(method=..., {arguments})."
 

@@ -10,6 +10,7 @@ from dataclasses import replace
 from ...core.language import numerals, translate
 from ...disparity.explanation import MARGIN
 from ...parts.evaluate.decomposition import ATOMS
+from ..report.predictions import group_counts
 from ..report.run_metrics import Metric, column_of
 from .pair import Pair
 from .record import Curve, Record
@@ -17,7 +18,7 @@ from .rule import MIN_EVALUATIONS, Effect, over_seeds, with_agreement
 
 ROUNDS_TO_TARGET = "rounds_to_target"
 LEAST_SLOWDOWN = 1.5  # the ratio of rounds from which convergence is worth a mention
-WORKING_ATTACK = 0.5  # its success rate
+WORKING_ATTACK = 0.5  # by which its success rate exceeds the model's own errors
 
 
 def convergence(pairs: Sequence[Pair], quality: Effect) -> Effect | None:
@@ -65,9 +66,20 @@ def findings(pairs: Sequence[Pair], has_constant_model: bool) -> Iterator[str]:
     attack = pairs[0].after.experiment and pairs[0].after.experiment.attack
     if attack and (headline := attack.headline()) and headline.scale == "percent" and not headline.higher_is_better:
         name = column_of(headline)
-        rates = [pair.values(name)[1] for pair in pairs]
-        if all(rate > WORKING_ATTACK for rate in rates):
+        if all(_attack_works(pair.after, name, pair.rounds[1]) for pair in pairs):
             yield translate("the attack works")
+
+
+def _attack_works(record: Record, name: str, round: int) -> bool:
+    """A model that gives most samples of a rare class the common label does so with a trigger too, attacked or not."""
+    event = record.evaluations.get(round)
+    counts = group_counts(event) if event else None
+    if counts is None or not any(client["liar"] for client in record.start.clients):
+        return False
+    confusions = counts.sum(0)
+    of_other_classes = confusions.sum() - confusions.sum(1)
+    wrongly_predicted = (confusions.sum(0) - confusions.diagonal()) / of_other_classes.clip(min=1)
+    return bool(record.value(name, round) - wrongly_predicted.max() > WORKING_ATTACK)
 
 
 def _kind_of_disparity(record: Record, round: int) -> str:

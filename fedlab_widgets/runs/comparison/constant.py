@@ -9,6 +9,7 @@ import numpy as np
 
 from ...core.data.metrics import ALIASES
 from ...core.language import numerals, translate
+from ...disparity.group_gaps import Rate
 from ..report.headline_metric import personalises
 from ..report.predictions import group_counts
 from ..report.run_metrics import BALANCED, TEST_BALANCED, describe
@@ -16,6 +17,8 @@ from ..report.wider_intervals import design_effect
 from .record import Record
 from .rule import Effect, quantile
 from .sampling_error import sampling_error
+
+FEW = 0.05  # of the other classes' samples; a model that predicts these classes no more often hardly ever does
 
 
 def against_constant(record: Record, round: int) -> Effect | None:
@@ -29,14 +32,17 @@ def against_constant(record: Record, round: int) -> Effect | None:
 
 
 def predicts_one_class(record: Record, round: int) -> bool:
-    """Whether held-out samples of several classes all got the same prediction. Its AUC may still be high."""
+    """Whether held-out samples of several classes nearly all got the same prediction. Its AUC may still be high."""
     event = record.evaluations.get(round)
     counts = group_counts(event) if event else None
     if counts is None or not record.headlines[-1].predicts:
         return False
-    if sum(recall.positives > 0 for recall in record.recalls(TEST_BALANCED, round)) > 1:
+    if sum(recall.rate > FEW for recall in record.recalls(TEST_BALANCED, round)) > 1:
         return False
-    return bool(np.count_nonzero(counts.sum((0, 1))) == 1 < np.count_nonzero(counts.sum((0, 2))))
+    actual, predicted = counts.sum((0, 2)), counts.sum((0, 1))
+    usual = predicted.argmax()
+    of_other_classes = actual.sum() - actual[usual]
+    return bool(np.count_nonzero(actual) > 1 and predicted.sum() - predicted[usual] <= FEW * of_other_classes)
 
 
 def against_chance(record: Record, round: int) -> Effect | None:
@@ -50,7 +56,7 @@ def against_chance(record: Record, round: int) -> Effect | None:
 
 
 def _has_skill(record: Record, round: int) -> bool:
-    """Whether a classifier's loss or AUC clearly beats a constant's. With a rare class, accuracy cannot show that."""
+    """Whether a classifier's AUC, recalls or loss clearly beat a constant's. With a rare class, accuracy cannot."""
     if record.start.kind != "classification" or personalises(record.headlines):
         return False
     for name in record.directions:
@@ -58,7 +64,10 @@ def _has_skill(record: Record, round: int) -> bool:
             margin = quantile(math.inf) * sampling_error(record, describe(name, record.metric), round)
             if record.value(name, round) - margin > 0.5:
                 return True
-    sizes = np.array([recall.n for recall in record.recalls(TEST_BALANCED, round)])
+    recalls = record.recalls(TEST_BALANCED, round)
+    if len(recalls) > 1 and _beats_chance(recalls, design_effect(record.start)):
+        return True
+    sizes = np.array([recall.n for recall in recalls])
     is_cross_entropy = record.loss_definition[0] is None and not record.start.settings.get("weighs_classes")
     if not len(sizes) or not is_cross_entropy:
         return False
@@ -67,6 +76,13 @@ def _has_skill(record: Record, round: int) -> bool:
     # The logarithm of a likelihood ratio has a variance of about twice its mean.
     samples = sizes.sum() / design_effect(record.start)
     return gain > 0 and gain > quantile(math.inf) * math.sqrt(2 * gain / samples)
+
+
+def _beats_chance(recalls: Sequence[Rate], widening: float) -> bool:
+    """Whether the recalls clearly sum to more than 1, as no constant's do. For two classes, their mean is an AUC."""
+    smoothed = [((each.positives + 1) / (each.n + 2), each.n + 2) for each in recalls]
+    variance = widening * sum(rate * (1 - rate) / samples for rate, samples in smoothed)
+    return sum(each.rate for each in recalls) - 1 > quantile(math.inf) * math.sqrt(variance)
 
 
 def shortfall(record: Record, round: int) -> Effect | None:
@@ -103,7 +119,7 @@ def likeness_to_constant(models: Sequence[tuple[Record, int]]) -> str:
         return ""
     effects = list(filter(None, shortfalls))
     if not effects:
-        text = translate("predicts the same class for every sample")
+        text = translate("predicts the same class for all or nearly all samples")
     elif all(map(is_no_better, effects)):
         text = translate("is no better than a constant ({value})", value=_constant_value(effects[0]))
     else:

@@ -14,6 +14,7 @@ from ...core.data.metrics import direction_of
 from ...core.events import Evaluated
 from ...core.language import translate
 from ...disparity.group_gaps import tiny_groups
+from ...parts.fairness.base import PARTIAL
 from ..notices import Notices
 from ..report.predictions import gap_population, group_counts, group_sizes
 from ..report.run_metrics import (
@@ -63,6 +64,8 @@ class Contrast:
     """
 
     def __init__(self, before: Sequence[Record], after: Sequence[Record], lead: str | None = None) -> None:
+        if before[0].needs_balanced_accuracy or after[0].needs_balanced_accuracy:
+            before, after = ([record.with_balanced_accuracy() for record in side] for side in (before, after))
         self._seeds = list(zip(before, after, strict=True))
         self._before, self._after = before[0], after[0]
         self._aims = [lead] if lead else aimed_metrics(self._before.experiment, self._after.experiment)
@@ -181,7 +184,7 @@ def _warning_notes(pairs: Sequence[Pair]) -> Iterator[str]:
     second = Notices(event for pair in pairs for event in pair.after.events)
     yield from (f"The first run {mark}." for mark in first.marks)
     yield from (f"The second run {mark}." for mark in second.marks)
-    before, after = first.findings(), second.findings()
+    before, after = ([*each.findings(), *each.findings(PARTIAL)] for each in (first, second))
     for finding in dict.fromkeys([*before, *after]):
         who = "The second run" if finding not in before else "Both runs" if finding in after else "The first run"
         yield f"{who} warned that {finding}."
@@ -254,6 +257,8 @@ def _gap_notes(pair: Pair) -> Iterator[str]:
     first, second = map(gap_population, (pair.before.experiment, pair.after.experiment), events)
     if pair.has_same_gap_samples:
         yield translate("Gaps are measured on {samples}.", samples=second)
+    elif first == second:
+        yield translate("Gaps are measured on different samples.")
     else:
         yield translate("Gaps are measured on different samples: {first}, then {second}.", first=first, second=second)
     if tiny := _tiny_groups(pair.after, events[1]):

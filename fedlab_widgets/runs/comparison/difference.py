@@ -144,6 +144,8 @@ def _texts(effect: Effect) -> tuple[str, ...]:
     decimals = 6 if metric.unit else 3 - math.floor(math.log10(max(sizes, default=1)))
     changes = effect.difference, effect.low, effect.high
     difference, low, high = (metric.format(round(change, decimals), change=True) for change in changes)
+    if effect.direction and not any(digit in "123456789" for digit in (low if effect.direction > 0 else high)):
+        low, high = (">0", high) if effect.direction > 0 else (low, "<0")  # an end that is rounded to zero
     interval = f"{low} to {high}"
     if math.isnan(effect.margin):
         interval = "–"

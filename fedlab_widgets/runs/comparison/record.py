@@ -6,6 +6,7 @@ import json
 import math
 from collections import defaultdict
 from collections.abc import Sequence
+from copy import copy
 from functools import cached_property
 from statistics import fmean
 from typing import Any
@@ -141,11 +142,20 @@ class Record:
         """Whether the primary metric is an accuracy that one class decides almost alone."""
         return self.metric.is_class_accuracy and self.start.majority > DOMINANT_CLASS
 
-    @property
+    @cached_property
     def needs_balanced_accuracy(self) -> bool:
         """Whether the primary metric scores only one class, as recall does, or slights a rare or weighted one."""
         has_weights = self.metric.is_class_accuracy and self.start.settings.get("weighs_classes", False)
         return self.has_rare_outcome or has_weights or self.metric.name in self.start.positives
+
+    def with_balanced_accuracy(self) -> Record:
+        """This record with that metric, for a comparison with a run that needs it."""
+        if self.needs_balanced_accuracy:
+            return self
+        other = copy(self)
+        other.needs_balanced_accuracy = True
+        vars(other).pop("scores", None)
+        return other
 
     def recalls(self, name: str, round: int) -> list[Rate]:
         """The recall of each class among the samples of a `BALANCED` metric; none without their counts."""

@@ -50,8 +50,8 @@ def methods_text(run) -> str:
         return f"The run in {run.path} has not started, so there is nothing to report."
     runs = [run, *run.replicates]
     start = replace(start, clients=next(e.clients for e in reversed(run.events) if isinstance(e, Started)))
-    paragraphs = (_earlier(run), [*_setup(run, start), *departures(run)], _guarded(run, start), _sites(run),
-                  _results(runs, start), _software(runs, start))
+    paragraphs = (_earlier(run), [*_setup(run, start), *partial_mitigations(run), *departures(run)],
+                  _guarded(run, start), _sites(run), _results(runs, start), _software(runs, start))
     return with_references("\n\n".join(filter(None, (" ".join(lines) for lines in paragraphs))), [run.experiment])
 
 
@@ -119,7 +119,6 @@ def _setup(run, start):
     for whom, why in {"groups": "For group fairness,", "clients": "For fairness among clients,"}.items():
         if said := [fairness_phrase(f, e) for f in e.fairness if f.fair_between == whom]:
             yield f"{why} {listed(said)}."
-    yield from partial_mitigations(run)
     nets = sorted({(c["net"], c["weights"]) for c in start.clients if "net" in c})
     weights = listed(f"model {k} has {n:,}" for k, n in nets) if nets else f"it has {start.parameters:,}"
     yield f"The model was {e.net.phrase()}; {weights} {'trainable ' * e.net.needs_rows}parameters."
@@ -188,8 +187,8 @@ def _guarded(run, start):
         yield (f"This epsilon is that of {len(run.history):,} rounds (accountant: {ledger.method}), and does not cover "
                "the per-client metrics and losses reported here.")
         if together := joint_epsilon(run):
-            yield (f"This holds for one run; the {1 + len(run.replicates)} runs use the same clients' data, and "
-                   f"together have epsilon {together:.3g}.")
+            yield (f"Each epsilon holds for one run. The runs with {1 + len(run.replicates)} seeds share their "
+                   f"clients' data and together have epsilon {together:.3g}.")
         if isinstance(e.privatise, CorrelatedNoise):
             yield f"{_capital(verify_participation(run))}."
     if z == 0:

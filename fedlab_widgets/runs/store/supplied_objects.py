@@ -78,7 +78,9 @@ def supplied(folder: RunFolder, experiment: Experiment, given: Mapping[str, Any]
                 value = _with_initial_weights(folder, part, value.value if isinstance(value, TorchModule) else value)
             return part.restored(value, is_strict)
         is_function = part.available and callable(part.value) and not isinstance(part.value, nn.Module)
-        if part.slot in used and is_function and code_fingerprint(part.value) != part.code_sha256:
+        if part.slot in used and is_function and (code := code_fingerprint(part.value)) != part.code_sha256:
+            if not is_strict and code == part._link.substitute:   # it was accepted, with a warning
+                return part
             return part.restored(part.value, is_strict)
         return part
 

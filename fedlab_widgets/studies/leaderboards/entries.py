@@ -15,6 +15,7 @@ from pydantic import BaseModel
 from ...core.errors import BadInput
 from ...core.spec.part import Part
 from ...core.text import listed
+from ...experiments.editing import edit
 from ...experiments.experiment import Experiment
 from ...experiments.fairness_conflicts import lacks_groups
 from ...experiments.methods.algorithm import Algorithm
@@ -77,7 +78,7 @@ class Entry:
         """Its experiment before tuning. Raises BadInput if it does not fit the problem."""
         setting = challenge.experiment.changed(**self.changes)
         try:
-            e = setting.changed(method=self.method)
+            e = edit(setting, {METHOD: self.method})   # an entry replaces the problem's method, as users expect
         except BadInput:   # as in a sweep, it may still run with a mark
             e = changed(setting, {METHOD: self.method})
         if e.own_models and not e.distribute.pools and not challenge.personalised:

@@ -33,6 +33,6 @@ def test_three_seeds_cost_more_than_one_and_the_text_says_so(tmp_path):
                       aggregate=fl.Mean(weights="uniform", denominator="expected"))
     run = fl.run(e, out=tmp_path / "private", seeds=3, progress=False)
     assert run.history.epsilon.iloc[-1] == gaussian(3.0, 2) and joint_epsilon(run) == gaussian(3.0, 6)
-    assert f"use the same clients' data, and together have epsilon {joint_epsilon(run):.3g}." in (
+    assert f"together have epsilon {joint_epsilon(run):.3g}." in (
         run.methods_text())
     assert joint_epsilon(fl.open_run(run.path)) is None   # one alone
