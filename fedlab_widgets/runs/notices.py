@@ -13,6 +13,8 @@ from ..parts.privatise.clipping import OUTSIDE
 FORMER_NOTES = (OUTSIDE, "the noise on the averaged update is", "the noise in each update is", "epsilon applies to")
 # Events do not say which setting they concern, but a warning names its path.
 PRIVACY_SETTINGS = ("privatise.", "local.delta", "local.epsilon", "local.noise_multiplier", "local.shared_by")
+# The advice of a warning that does not record it separately, as none of an earlier version does.
+ADVICE = re.compile(r"; (add|choose|give|lower|pass|raise|remove|sample|set|try|use) .*", re.DOTALL)
 
 
 class Notices:
@@ -70,7 +72,8 @@ class Notices:
         relevant = (each for each in self.warnings if each.mark == mark and not (each.caveat or each.chunk))
         first: dict[str, str] = {}
         for each in relevant:
-            first.setdefault(topic(each.problem.text), each.problem.text.rstrip("."))
+            finding = ADVICE.sub("", each.problem.text).rstrip(".")
+            first.setdefault(topic(finding), finding)
         return list(first.values())
 
 

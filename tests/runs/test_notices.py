@@ -38,6 +38,7 @@ def test_every_report_repeats_a_warning_once(tmp_path, changes, is_about_privacy
         " ".join(content(run.save_page(tmp_path / "page.html"))["notes"]),
     ]
     assert [report.count(finding) for report in reports] == [1] * len(reports)
+    assert not any("choose a delta" in report for report in reports[:4])
     assert (run.warnings[0] in run.privacy_report().warnings) == is_about_privacy
 
 

@@ -27,13 +27,15 @@ def core_method(e: Experiment) -> CoreMethod:
     """The named method or the user's own that an experiment has; FedAvg if its parts amount to no other."""
     from .algorithm import Algorithm, as_method  # imports parts that a first run does not need
 
-    method = as_method(e.method)
-    if isinstance(e.method, Part):  # the user's, with nothing beside it
-        return CoreMethod(e.method, method.label, method.parts.keys())
+    value = e.method
+    method = as_method(value)
+    if isinstance(value, Part):  # with nothing beside it
+        return CoreMethod(value, method.label, method.parts.keys())
     slots = method.defined().keys() | (method.parts.keys() & {"local"})
     no_additions = {slot: field.default for slot, field in Algorithm.model_fields.items() if slot not in slots}
     core = method.model_copy(update=no_additions)
-    return CoreMethod(core, core.label, slots)
+    is_one_part = slots == {"local"} and not (method.defined() or method.hooks_class)
+    return CoreMethod(core.local if is_one_part else core, core.label, slots)
 
 
 def label_of_parts(e: Experiment) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from enum import Enum, auto
+from functools import cached_property
 from typing import Any, NamedTuple
 
 from ...core.errors import BadInput
@@ -12,7 +13,7 @@ from ...core.spec.part import Part
 from ...experiments.automatic import automatic_changes
 from ...experiments.editing import METHOD, replace
 from ...experiments.experiment import Experiment
-from ...experiments.methods.identity import core_method, with_method
+from ...experiments.methods.identity import CoreMethod, core_method, with_method
 from ...experiments.methods.swap import separate
 from ...experiments.paths import differences, has_path, paths_of, value_at
 from ...experiments.privacy_choice import without_dp_sgd
@@ -24,6 +25,9 @@ from ..report.run_names import method_name_of
 KEPT = {"partition": ("clients",), "local": ("lr", "epochs", "steps", "batch")}
 KEEP_NUMBERS = ("fairness", "privatise")  # slots whose parts hand all their common numbers on
 
+Parts = dict[str, Any]  # a method's, by slot
+Separated = tuple[Parts, Experiment]  # with its setting
+
 
 class Cause(Enum):
     """Why a setting differs."""
@@ -31,7 +35,7 @@ class Cause(Enum):
     CHOICE = auto()
     METHOD = auto()  # it is one of the parts that make a method what it is
     RECIPE = auto()  # it comes with the name of a recipe, as DP-FedAvg's noise does
-    AUTOMATIC = auto()  # it is "auto" on both sides
+    AUTOMATIC = auto()  # it follows from "auto"
     REQUIREMENT = auto()  # another choice requires it
 
 
@@ -65,11 +69,9 @@ def setting_changes(before: Experiment, after: Experiment) -> list[Change]:
     >>> [(change.path, change.cause.name) for change in found]
     [('method', 'CHOICE'), ('server', 'METHOD'), ('rounds', 'CHOICE')]
     """
-    found = [*_of_slots(before, after)]
-    if not found:
-        return []
-    causes = _Causes(before, after)
-    found = [change._replace(cause=causes.of(change)) for change in found]
+    first, second = separate(before), separate(after)
+    causes = _Causes((before, after), (first[0], second[0]))
+    found = [change._replace(cause=causes.of(change)) for change in _of_slots(before, after, first, second)]
     if any(change.cause == Cause.METHOD for change in found):
         found.insert(0, Change(METHOD, *(method.value for method in causes.methods)))
     if any(change.cause == Cause.RECIPE for change in found):
@@ -98,8 +100,8 @@ def aimed_metrics(before: Experiment | None, after: Experiment | None) -> list[s
     return list(dict.fromkeys(name for part in changed if (name := part.aimed_metric())))
 
 
-def _of_slots(before: Experiment, after: Experiment) -> Iterator[Change]:
-    (old_parts, old), (new_parts, new) = separate(before), separate(after)
+def _of_slots(before: Experiment, after: Experiment, first: Separated, second: Separated) -> Iterator[Change]:
+    (old_parts, old), (new_parts, new) = first, second
     for slot in Experiment.model_fields:
         if slot == "local":  # users choose a method and its optimiser separately, although one part holds the other
             own = old_parts.get("local"), new_parts.get("local")
@@ -171,15 +173,18 @@ def _are_parts(value: Any) -> bool:
 class _Causes:
     """Tells why a setting differs between two experiments."""
 
-    def __init__(self, before: Experiment, after: Experiment) -> None:
-        self._experiments = before, after
-        self._automatic = automatic_changes(before, after)
-        self._parts = [separate(e)[0] for e in self._experiments]
-        self.methods = [core_method(e) for e in self._experiments]
-        self.names = [method_name_of(e) for e in self._experiments]
+    def __init__(self, experiments: tuple[Experiment, Experiment], parts: tuple[Parts, Parts]) -> None:
+        self._experiments = experiments
+        self._parts = parts
+        self._automatic = automatic_changes(*experiments)
+        self.names = [method_name_of(e) for e in experiments]
+
+    @cached_property
+    def methods(self) -> list[CoreMethod]:
+        return [core_method(e) for e in self._experiments]
 
     def of(self, change: Change) -> Cause:
-        if change.path in self._automatic:
+        if change.path in self._automatic or self._is_emptied_automatically(change):
             return Cause.AUTOMATIC
         if self._defines_method(change):
             return Cause.METHOD
@@ -187,9 +192,14 @@ class _Causes:
             return Cause.RECIPE
         return Cause.REQUIREMENT if self._is_required(change) else Cause.CHOICE
 
+    def _is_emptied_automatically(self, change: Change) -> bool:
+        """Whether "auto" stands for no value on one side, as the batch size does under shared noise."""
+        sides = zip(self._experiments, (change.before, change.after), strict=True)
+        return change.path == "local.batch" and any(value is None and change.path in e.automatic for e, value in sides)
+
     def _defines_method(self, change: Change) -> bool:
         """Whether the methods differ, and the names of both say what they have in this place."""
-        if self.methods[0].label == self.methods[1].label:
+        if self._parts[0] == self._parts[1] or self.methods[0].label == self.methods[1].label:
             return False
         steps = change.path.split(".")
         slot = "correct" if steps[:2] == ["local", "correct"] else steps[0]

@@ -99,7 +99,8 @@ def _worded(change: Change, former: Experiment, e: Experiment) -> Choice:
         is_entry = isinstance(value, (Part, tuple)) or path == key   # and not one of its fields
         if key == "privatise" and path == "local":   # and not the optimiser beneath DP-SGD
             is_entry = bool(change.before.protected_unit or value.protected_unit)
-        if is_entry and then.value != now.value and key in _menus_at(former, e, path):
+        is_its_sum = (key, path) == ("privatise", "encode") and not any(each["encode"].value for each in menus)
+        if is_entry and then.value != now.value and (is_its_sum or key in _menus_at(former, e, path)):
             return Choice(key, f"{translate(CONTROLS[key][0])}: {then.text} → {now.text}",
                           now.text if now.value else setting_text(key, "", Experiment.model_fields[key].default))
     before, after = _briefs(change.before, value)

@@ -37,6 +37,7 @@ CENTRAL = {"privatise": fl.Gaussian(epsilon=3.0), "aggregate": fl.Mean(weights="
     ({"fairness": fl.ParityPenalty()}, {"fairness": fl.ParityPenalty(weight=3)}, ["Penalty weight 3"]),
     ({"aggregate": "median"}, {"method": fl.FedProx(), "aggregate": "mean"}, ["FedProx", "Mean"]),
     ({}, {"server": fl.Adaptive()}, ["FedAdam"]),
+    ({}, {"local": fl.SGD().private(shared_by=10), "encode": fl.SecureSum()}, ["Distributed DP-SGD"]),
     ({"name": "mine"}, {"name": "mine", "local.correct": fl.Proximal(), "aggregate": "median"}, ["FedProx", "Median"]),
     ({"method": fl.FedProx()}, {"method": fl.FedProx(), "personalise": fl.FineTune()}, ["Local fine-tuning"]),
     ({"method": fl.FedLC()}, {"method": fl.FedLC(), "local.lr": 0.5}, ["Learning rate 0.5"])])
