@@ -121,6 +121,8 @@ def main():
     table = pd.DataFrame(entries(options.folder, options.settings))
     rates = ["decided", "false", "reversed", "found"]
     table[rates] = table[rates].astype(float)
+    table["false of all"] = table["false"].fillna(0)
+    rates.append("false of all")
     print(table.groupby(["seeds", "data"])[rates].mean().round(3))
     print(table.groupby("seeds")[rates].agg(["mean", "count"]).round(3))
 
