@@ -78,7 +78,7 @@ class Entry:
         """Its experiment before tuning. Raises BadInput if it does not fit the problem."""
         setting = challenge.experiment.changed(**self.changes)
         try:
-            e = edit(setting, {METHOD: self.method})   # an entry replaces the problem's method, as users expect
+            e = edit(setting, {METHOD: self.method})   # without the warning of `changed`
         except BadInput:   # as in a sweep, it may still run with a mark
             e = changed(setting, {METHOD: self.method})
         if e.own_models and not e.distribute.pools and not challenge.personalised:
