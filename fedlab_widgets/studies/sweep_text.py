@@ -84,7 +84,7 @@ def _started(run: Run) -> Started:
     return next(event for event in run.events if isinstance(event, Started))
 
 
-def _by_cells(sentences: Mapping[Cell, Sequence[str]]) -> dict[tuple[Cell, ...], list[str]]:
+def _by_cells(sentences: Mapping[Cell, Iterable[str]]) -> dict[tuple[Cell, ...], list[str]]:
     """Each statement once, under the cells of which it is true. A sentence is cut only where these change."""
     clauses = {cell: [[*_clauses(sentence)] for sentence in its] for cell, its in sentences.items()}
     holders: dict[tuple[str, ...], dict[Cell, None]] = defaultdict(dict)

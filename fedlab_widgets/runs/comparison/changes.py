@@ -144,13 +144,11 @@ def _of_value(path: str, before: Any, after: Any, owner: Any = Experiment) -> It
     if names and names.keys() & hidden_fields(type(after)):
         yield Change(path, before, after, owner)
     for name in names:
-        if name not in hidden_fields(type(after)):
-            holder = type(after) if name in type(after).model_fields else after.keyword_fields
-            yield from _of_value(f"{path}.{name}", _field(before, name), _field(after, name), holder)
-
-
-def _field(spec: Any, name: str) -> Any:
-    return getattr(spec, name) if name in type(spec).model_fields else value_at(spec, name)
+        if name not in type(after).model_fields:  # a keyword of the user's function, which may hold data
+            values = shown(value_at(before, name)), shown(value_at(after, name))
+            yield Change(f"{path}.{name}", *values, after.keyword_fields)
+        elif name not in hidden_fields(type(after)):
+            yield from _of_value(f"{path}.{name}", getattr(before, name), getattr(after, name), type(after))
 
 
 def _of_kept_fields(path: str, before: Any, after: Any) -> Iterator[Change]:
