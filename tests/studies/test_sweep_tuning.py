@@ -159,8 +159,9 @@ def test_a_client_that_takes_no_part_has_no_say(tmp_path, kind):
 
 @pytest.mark.slow
 def test_a_search_of_an_earlier_version_continues_as_it_began_unless_seeds_are_given(tmp_path):
+    (tmp_path / "tuning/trials/FedAvg").mkdir(parents=True)   # so that trials evaluate only their last round
     tuned(tmp_path, rates=[0.1, 1])
-    shutil.move(tmp_path / "tuning/trials/last-rounds/FedAvg", tmp_path / "tuning")
+    shutil.move(tmp_path / "tuning/trials/FedAvg", tmp_path / "tuning")
     written = {path: path.read_bytes() for path in tmp_path.rglob("events.jsonl")}
     with pytest.warns(match="tune_seeds"):
         assert tuned(tmp_path, rates=[0.1, 1], tune_seeds=None).trials.validation_std.isna().all()
