@@ -211,7 +211,7 @@ class Search:
         trial = tuple(row[axis] for axis in trials.axes)
         if row["status"] != "finished":
             return row.get(PERSONAL, math.nan)
-        cell, path = trials.cells[trial], trials.folder(trial, row["seed"])
+        cell, path = trials.cells[trial], trials.path / row["folder"]
         is_averaged = self.folder == AVERAGING and cell.evaluate.start > 1 and not selects_model(cell.evaluate)
         if trial not in self.partly_eligible:
             return run_scores(Run(path), [PERSONAL])[scored(PERSONAL)] if is_averaged else row.get(PERSONAL, math.nan)

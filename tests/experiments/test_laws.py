@@ -16,9 +16,9 @@ from fedlab_widgets import cli
 from fedlab_widgets.core.spec.auto import as_written
 from fedlab_widgets.core.spec.part import built_in_name
 from fedlab_widgets.experiments.methods.algorithm import METHOD_SLOTS, as_method
+from fedlab_widgets.experiments.methods.identity import CHOSEN_SLOTS
 from fedlab_widgets.experiments.methods.named import NAMED
 from fedlab_widgets.experiments.methods.recipes import defining
-from fedlab_widgets.experiments.methods.removal import CHOSEN_SLOTS
 from fedlab_widgets.experiments.methods.swap import separate, setting_differences
 from fedlab_widgets.experiments.paths import within
 from fedlab_widgets.experiments.recipes import BOOK

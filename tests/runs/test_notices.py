@@ -51,6 +51,8 @@ def test_every_report_repeats_a_warning_once(tmp_path, changes, is_about_privacy
         ({"aggregate": fl.Median()}, {"method": fl.FedProx(aggregate=fl.Krum())}, []),
         ({"fairness": fl.Reweigh()}, {"method": fl.FairFed()}, ["fairness"]),
         ({"method": fl.FedAdam()}, {}, []),
+        ({"method": fl.FedPAQ()}, {}, []),
+        ({"encode": fl.FedPAQ().parts["encode"]}, {}, ["encode"]),
         ({"privatise": fl.Gaussian()}, {}, []),
     ],
 )

@@ -13,6 +13,7 @@ from ..experiment import Experiment, Unchecked
 from ..labels import EXAMPLES, table
 
 USUAL = Experiment()
+CHOSEN_SLOTS = ("fairness", "encode", "aggregate")  # those of a method that users also choose beside one
 
 
 class CoreMethod(NamedTuple):
@@ -25,13 +26,16 @@ class CoreMethod(NamedTuple):
 
 def core_method(e: Experiment) -> CoreMethod:
     """The named method or the user's own that an experiment has; FedAvg if its parts amount to no other."""
-    from .algorithm import Algorithm, as_method  # imports parts that a first run does not need
+    from .algorithm import Algorithm, as_method  # these import parts that a first run does not need
+    from .named import FedAvg
 
     value = e.method
     method = as_method(value)
     if isinstance(value, Part):  # with nothing beside it
         return CoreMethod(value, method.label, method.parts.keys())
     slots = method.defined().keys() | (method.parts.keys() & {"local"})
+    if slots <= {*CHOSEN_SLOTS} and e.name != method.recipe:  # they were chosen as parts, in their own menus
+        return CoreMethod(FedAvg(), FedAvg().label, frozenset())
     no_additions = {slot: field.default for slot, field in Algorithm.model_fields.items() if slot not in slots}
     core = method.model_copy(update=no_additions)
     is_one_part = slots == {"local"} and not (method.defined() or method.hooks_class)

@@ -12,10 +12,8 @@ from ..experiment import Experiment
 from ..labels import value_label
 from ..paths import has_path, value_at
 from .algorithm import SHARED_SLOTS, as_method
-from .identity import core_method
+from .identity import CHOSEN_SLOTS, core_method
 from .swap import has_default_name, name_for, separate
-
-CHOSEN_SLOTS = ("fairness", "encode", "aggregate")  # those of a method that users also choose beside one
 
 
 def removed_slots(e: Experiment, changes: Changes, new: Experiment) -> list[str]:
