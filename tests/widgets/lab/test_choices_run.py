@@ -7,6 +7,7 @@ from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.scenarios import experiments_of, featured
 from fedlab_widgets.widgets.state import offers
 from fedlab_widgets.widgets.state.settings import verdict
+from fedlab_widgets.widgets.state.settings.privacy_questions import DP_SGD
 
 pytestmark = pytest.mark.slow
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
@@ -172,7 +173,7 @@ def test_every_scenario_is_offered_when_its_entry_is_chosen(screen, monkeypatch)
             s.lab.form.show(fl.Experiment())
             s.set(**{key: value})
             s.send(op="act", label=s.notice["offer"])
-            assert started[-1] == value
+            assert started[-1] == ("private_sgd" if value in DP_SGD.values() else value)   # entries of one part
     assert set(started) == {entry.name for entry in featured() if entry.scenario.featured}
 
 
