@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import groupby
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import chain
+from typing import TYPE_CHECKING
 
 from ..core.events import Started
 from ..core.text import listed
-from ..experiments.labels import capitalised, path_label
+from ..experiments.labels import path_label
 from ..parts.fairness.base import PARTIAL
 from ..runs.notices import Notices, topic
+from ..runs.report.compound import facts_of
 from ..runs.report.methods_text import _guarded, _setup, _software, with_references
 from ..runs.run import Run
 
@@ -20,22 +20,6 @@ if TYPE_CHECKING:
     from .sweep_results import Sweep
 
 Cell = tuple[str, ...]  # the name of one choice on each axis
-
-# Outside parentheses: where a sentence ends, where one could, and where it takes a clause that could be left out.
-BREAK = re.compile(r"(\. (?=[A-Z])|; |, (?=with |and ))(?![^(]*\))")
-SERVER = "the server "  # the subject that aggregators and server optimisers share
-
-
-class Clause(NamedTuple):
-    """A clause, what joins it to the one before, and the clauses without which it would mean something else."""
-
-    text: str
-    joint: str
-    context: tuple[str, ...]
-
-    @property
-    def key(self) -> tuple[str, ...]:
-        return (*self.context, self.text)
 
 
 def sweep_text(sweep: Sweep) -> str:
@@ -65,17 +49,39 @@ def sweep_text(sweep: Sweep) -> str:
     return with_references(text, (its[0].experiment for its in cells.values()))
 
 
-def _sentences(runs: Sequence[Run]) -> Iterator[str]:
-    """What is true of one cell's runs. What depends on the seed is stated for the first."""
-    first, *others = ([*_setup(run, _started(run))] for run in runs)
-    whole = Run(runs[0].path, [*runs[1:]])
-    for sentence in _setup(whole, _started(whole)):
-        depends_on_seed = sentence in first and any(sentence not in each for each in others)
-        yield f"With seed {whole.experiment.seed}, {sentence[0].lower()}{sentence[1:]}" if depends_on_seed else sentence
-    yield from _guarded(whole, _started(whole))
+def _sentences(runs: Sequence[Run]) -> list[str]:
+    """What is true of one cell's runs. What depends on the seed is stated for the first, and says so."""
+    first, *others = ({fact for sentence in _description(run) for fact in facts_of(sentence)} for run in runs)
+    of_first_only = first - first.intersection(*others)
+    together = Run(runs[0].path, [*runs[1:]])
+    sentences = []
+    for sentence in _description(together):
+        if of_first_only.isdisjoint(facts_of(sentence)):
+            sentences.append(sentence)
+        else:
+            sentences += [_of_seed(fact, together) if fact in of_first_only else fact for fact in facts_of(sentence)]
+    return [*sentences, *_warnings(runs)]
 
-    by_run = [[*notices.findings(), *notices.findings(PARTIAL)] for notices in (Notices(run.events) for run in runs)]
-    for finding in {topic(finding): finding for each in reversed(by_run) for finding in each}.values():
+
+def _description(run: Run) -> list[str]:
+    start = _started(run)
+    return [*_setup(run, start), *_guarded(run, start)]
+
+
+def _of_seed(fact: str, run: Run) -> str:
+    return f"With seed {run.experiment.seed}, {fact[0].lower()}{fact[1:]}"
+
+
+def _warnings(runs: Sequence[Run]) -> Iterator[str]:
+    """One sentence for each topic, in the words of the first run that warned of it."""
+    by_run = []
+    for run in runs:
+        notices = Notices(run.events)
+        by_run.append([*notices.findings(), *notices.findings(PARTIAL)])
+    by_topic: dict[str, str] = {}
+    for finding in chain(*by_run):
+        by_topic.setdefault(topic(finding), finding)
+    for finding in by_topic.values():
         is_same = all(finding in each for each in by_run)
         yield f"{'Each run' if is_same else 'A run'} warned that {finding}."
 
@@ -84,49 +90,23 @@ def _started(run: Run) -> Started:
     return next(event for event in run.events if isinstance(event, Started))
 
 
-def _by_cells(sentences: Mapping[Cell, Iterable[str]]) -> dict[tuple[Cell, ...], list[str]]:
-    """Each statement once, under the cells of which it is true. A sentence is cut only where these change."""
-    clauses = {cell: [[*_clauses(sentence)] for sentence in its] for cell, its in sentences.items()}
-    holders: dict[tuple[str, ...], dict[Cell, None]] = defaultdict(dict)
-    for cell, its in clauses.items():
-        for clause in (clause for sentence in its for clause in sentence):
-            holders[clause.key][cell] = None
+def _by_cells(sentences: Mapping[Cell, Sequence[str]]) -> dict[tuple[Cell, ...], list[str]]:
+    """Each fact once, under the cells of which it is true. A sentence stays whole if its facts hold for the same."""
+    holders: dict[str, dict[Cell, None]] = defaultdict(dict)
+    for cell, its in sentences.items():
+        for fact in chain(*map(facts_of, its)):
+            holders[fact][cell] = None
 
     statements: dict[tuple[Cell, ...], list[str]] = defaultdict(list)
-    for cell, its in clauses.items():
+    for cell, its in sentences.items():
         for sentence in its:
-            for cells, stretch in groupby(sentence, lambda clause: tuple(holders[clause.key])):
+            found = [(tuple(holders[fact]), fact) for fact in facts_of(sentence)]
+            if len({cells for cells, _ in found}) == 1:
+                found = [(found[0][0], sentence)]
+            for cells, text in found:
                 if cell == cells[0]:
-                    statements[cells].append(_sentence(stretch))
+                    statements[cells].append(text)
     return statements
-
-
-def _clauses(sentence: str) -> Iterator[Clause]:
-    pieces = ["", *BREAK.split(sentence.removesuffix("."))]
-    context: tuple[str, ...] = ()
-    for joint, text in zip(pieces[::2], pieces[1::2], strict=True):
-        stands_alone = joint != ", " and not text.startswith("it ")
-        clause = Clause(text, joint, () if stands_alone else context)
-        context = clause.key
-        yield clause
-
-
-def _sentence(clauses: Iterable[Clause]) -> str:
-    first, *others = clauses
-    opening = _standing_alone(first) if first.joint else first.text
-    return opening + "".join(clause.joint + clause.text for clause in others) + "."
-
-
-def _standing_alone(clause: Clause) -> str:
-    """A clause from inside a sentence, with the subject or object that it had there."""
-    text, lead = clause.text.removeprefix("and "), clause.context[0].lower() if clause.context else ""
-    if text.startswith(SERVER):
-        text = re.sub(r" them\b", " the updates", text, count=1).replace(" their ", " the updates' ", 1)
-    elif lead.startswith(SERVER) and text != clause.text:
-        text = SERVER + text
-    elif lead.startswith("clients ") and text.startswith("with "):
-        text = f"clients trained {text}"
-    return capitalised(text)
 
 
 def _table(statements: Mapping[tuple[Cell, ...], Sequence[str]], cells: Sequence[Cell], axes: Sequence[str]) -> str:

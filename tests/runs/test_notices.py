@@ -119,3 +119,15 @@ def test_a_sweeps_text_gives_warnings_and_facts_only_for_the_runs_that_have_them
     (own,) = {*of_attack} - {*of_all}
     assert of_all[0][:35] in paragraph and own[:35] in table and own[:35] not in paragraph
     assert "seed 0, each client had" in paragraph
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_a_sweeps_text_names_the_seed_of_an_epsilon_that_depends_on_it(tmp_path):
+    e = SETTING.changed(partition=fl.Dirichlet(), local=fl.PrivateSGD(noise_multiplier=2.0, batch=16))
+    found = fl.sweep(e, {"method": [fl.FedAvg(), fl.FedProx()]}, seeds=2, out=tmp_path, progress=False, workers=1)
+    paragraph, table, *_ = found.methods_text().split("\n\n")
+    first, second = (fl.open_run(found.path / folder).history.epsilon.max() for folder in found.data.folder[:2])
+    (sentence,) = [each for each in paragraph.split(". ") if f"= {first:.3g}" in each]
+    assert first != second and "seed 0" in sentence
+    assert e.local.phrase() in paragraph and fl.Proximal().phrase() in table and "learning rate" not in table

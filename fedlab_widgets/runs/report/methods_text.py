@@ -33,6 +33,7 @@ from ..privacy.privacy_account import account, joint_epsilon
 from ..privacy.privacy_guarantees import guarantees_of
 from ..store.lineage import changes_between
 from ..store.placement import moved
+from .compound import Compound, aggregation_sentence, training_facts
 from .headline import by_group, early_stop
 from .predictions import favourable_of, gap_population, group_counts, last_of_groups, private_of
 from .primary_metric import PrimaryMetric
@@ -133,10 +134,11 @@ def _setup(run, start):
         start_from = f"{began} ran {e.local.phrase()}."
         told = _left_out(e.schedule, clients)
         when = "In each round, apart from any absences," if e.task.at_sites else "In each round"
-        yield (told + _capital(start_from)) if told else f"{when} {e.schedule.phrase()}; {start_from}"
+        chosen = f"{when} {e.schedule.phrase()}"
+        whole = told + _capital(start_from) if told else f"{chosen}; {start_from}"
+        yield Compound(whole, [told.rstrip() or f"{chosen}.", *training_facts(e)])
         if _sent(run) and not _only_side_messages(run):
-            yield f"{_capital(e.encode.phrase())}; {e.aggregate.phrase()}" + (
-                "." if e.aggregate.of_models or e.local.sends_answers else f", and {e.server.phrase()}.")
+            yield aggregation_sentence(e)
     if e.network.timed:
         yield (f"In the simulation {e.network.phrase()}; the simulated training time was "
                f"{span(run.history.get('simulated', run.history.seconds).sum())}.")
@@ -151,8 +153,10 @@ def _setup(run, start):
     short = "" if run.status == "finished" else f" of the planned {e.rounds:,} (the run {ENDED[run.status]})"
     if run.status == "finished" and (why := early_stop(run.events)):
         short = f" of at most {e.rounds:,} ({why})"
-    yield (f"We trained for {done:,} round{'s' * (done != 1)}{short}, in {e.precision}, with "
-           + (f"seed {seeds[0]}." if len(seeds) == 1 else f"one run for each of the seeds {listed(map(str, seeds))}."))
+    length = f"We trained for {done:,} round{'s' * (done != 1)}{short}"
+    seeded = f"seed {seeds[0]}" if len(seeds) == 1 else f"one run for each of the seeds {listed(map(str, seeds))}"
+    yield Compound(f"{length}, in {e.precision}, with {seeded}.",
+                   [f"{length}.", f"We computed in {e.precision}.", f"We used {seeded}."])
 
 
 def _guarded(run, start):
@@ -172,7 +176,9 @@ def _guarded(run, start):
     wrong = any(guarantee.warning for guarantee in guarantees)
     for guarantee in guarantees:
         if guarantee.epsilon != math.inf and not wrong:
-            yield f"Privacy guarantee: {guarantee.terms}"
+            amount = guarantee.terms.removesuffix(f" {guarantee.conditions}")
+            facts = [f"The guarantee was {amount}", guarantee.conditions]
+            yield Compound(f"Privacy guarantee: {guarantee.terms}", facts)
     caveats = dict.fromkeys(caveat for guarantee in guarantees for caveat in guarantee.caveats)
     yield from (caveat.without_fix.sentence for caveat in caveats)
     if not wrong and not joint_epsilon(run) and any(0 < (each.epsilon or 0) < math.inf for each in guarantees):
