@@ -10,9 +10,9 @@ from typing import Any
 from ..core.errors import BadInput
 from ..core.events import Started
 from ..core.spec.sharing import in_setting
-from ..experiments.editing import replace
+from ..experiments.editing import METHOD_SLOTS, replace
 from ..experiments.experiment import Experiment
-from ..experiments.methods.algorithm import DEFAULTS, METHOD_SLOTS, SHARED_SLOTS
+from ..experiments.methods.algorithm import DEFAULTS, SHARED_SLOTS
 from ..experiments.methods.recipes import defining, has_centralised_decay, is_method
 from ..experiments.methods.swap import separate
 from ..experiments.paths import has_path, paths_of, value_at

@@ -25,6 +25,7 @@ from .incompatibilities import misfits
 from .paths import has_path, value_at, within
 
 METHOD = "method"
+METHOD_SLOTS = ("distribute", "fairness", "personalise", "encode", "aggregate", "server")
 Changes = Mapping[str, Any]
 
 
@@ -172,7 +173,7 @@ def _names_method(changes: Changes) -> bool:
 
 def _dismantles_method(e: Experiment, changes: Changes) -> bool:
     """Whether the changes also take out another of the method's own parts, so that only half of it could stay."""
-    from .methods.algorithm import METHOD_SLOTS, as_method
+    from .methods.algorithm import as_method
 
     slots = changes.keys() & METHOD_SLOTS & as_method(e.method).defined().keys()
     return bool(lost_classes(e, replace(e, {slot: changes[slot] for slot in slots}, Unchecked)))

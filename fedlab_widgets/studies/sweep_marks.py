@@ -9,9 +9,10 @@ from ..core.spec.data_fields import shown
 from ..core.spec.part import Part, Spec
 from ..core.text import listed
 from ..core.user_code.user_objects import map_objects
+from ..experiments.editing import METHOD_SLOTS
 from ..experiments.experiment import Experiment
 from ..experiments.labels import field_label, part_label, slot_label, value_label
-from ..experiments.methods.algorithm import METHOD_SLOTS, Algorithm, is_mean, label_of
+from ..experiments.methods.algorithm import Algorithm, is_mean, label_of
 from ..experiments.methods.swap import METHOD, loses_privacy, replaced, separate, swap
 from ..experiments.paths import within
 from ..experiments.supplied import is_supplied

@@ -12,11 +12,11 @@ from ..compat.recipe_fallback import origin_of
 from ..core.errors import BadInput
 from ..core.spec.part import Part, Spec, parts_in, registered
 from ..core.text import listed
-from ..experiments.editing import edit, replace
+from ..experiments.editing import METHOD_SLOTS, edit, replace
 from ..experiments.experiment import Experiment, Unchecked
 from ..experiments.labels import method_label, value_label
 from ..experiments.methods import recipes
-from ..experiments.methods.algorithm import DEFAULTS, METHOD_SLOTS, Algorithm, as_method, label_of, named
+from ..experiments.methods.algorithm import DEFAULTS, Algorithm, as_method, label_of, named
 from ..experiments.methods.swap import METHOD, folder_name, has_default_name, name_for, separate, swap
 from ..experiments.paths import differences, has_path, paths_of, shown_at, within
 from ..parts.partition.base import unpooled

@@ -26,12 +26,12 @@ from ...parts.net.base import Net
 from ...parts.personalise.base import Personalise
 from ...parts.schedule.base import Schedule
 from ...parts.server.base import Server
+from ..editing import METHOD_SLOTS
 from ..experiment import Experiment
 from ..labels import method_label, part_label
 from .hooks import Hooks
 
 SHARED_SLOTS = ("local", "schedule", "net")   # hold the setting's part, or a method's part that takes values from it
-METHOD_SLOTS = ("distribute", "fairness", "personalise", "encode", "aggregate", "server")
 DEFAULTS = {name: Experiment.model_fields[name].default for name in (*SHARED_SLOTS, *METHOD_SLOTS)}
 # Beside a named method these are additions. Other parts would make it another method, as distillation does of FedPer.
 ADDITIONS = {"fairness", "encode", "aggregate", "server"}

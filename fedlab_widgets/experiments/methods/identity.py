@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from ...core.spec.part import Part
 from ...core.spec.sharing import in_setting
-from ..editing import replace
+from ..editing import METHOD_SLOTS, replace
 from ..experiment import Experiment, Unchecked
 from ..labels import EXAMPLES, table
 
@@ -46,8 +46,7 @@ def label_of_parts(e: Experiment) -> str:
     """The method's label if the experiment has a default name, which does not follow its parts; otherwise ""."""
     if e.name not in (USUAL.name, *EXAMPLES):
         return ""
-    slots = ("distribute", "fairness", "personalise", "encode", "aggregate", "server")
-    has_usual_parts = all(getattr(e, slot) == getattr(USUAL, slot) for slot in slots)
+    has_usual_parts = all(getattr(e, slot) == getattr(USUAL, slot) for slot in METHOD_SLOTS)
     if has_usual_parts and not e.local.corrections and all(map(in_setting, (e.local, e.schedule, e.net))):
         return ""
     method = core_method(e)

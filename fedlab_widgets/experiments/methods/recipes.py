@@ -11,11 +11,12 @@ from ...core.errors import BadInput
 from ...core.spec.auto import AUTO, as_written
 from ...core.spec.part import Part, built_in_name, parts_in
 from ..automatic import usual_optimiser
+from ..editing import METHOD_SLOTS
 from ..experiment import Experiment
 from ..labels import method_label
 from ..paths import has_path, value_at
 from ..supplied import is_supplied
-from .algorithm import METHOD_SLOTS, Algorithm, as_method
+from .algorithm import Algorithm, as_method
 from .swap import METHOD, separate
 
 if TYPE_CHECKING:

@@ -17,12 +17,12 @@ from ...core.spec.sharing import on_setting, replaces_setting, setting_of, witho
 from ...parts.aggregate.mean import BOUNDED_MEAN
 from ...parts.partition.base import unpooled
 from ..automatic import usual_optimiser
-from ..editing import METHOD, replace
+from ..editing import METHOD, METHOD_SLOTS, replace
 from ..experiment import Experiment, Unchecked
 from ..incompatibilities import misfits
 from ..labels import table, value_label
 from ..paths import differences, has_path, value_at
-from .algorithm import DEFAULTS, METHOD_SLOTS, SHARED_SLOTS, Algorithm, as_method, combined, is_mean, named
+from .algorithm import DEFAULTS, SHARED_SLOTS, Algorithm, as_method, combined, is_mean, named
 
 
 class Swap(NamedTuple):

@@ -20,9 +20,9 @@ from ...parts.local.private_sgd import PrivateSGD
 from ...parts.privatise.gaussian import Gaussian
 from ..changes import draft, put
 from ..conflicts import Resolution, resolutions
-from ..editing import renamed, replace
+from ..editing import METHOD_SLOTS, renamed, replace
 from ..experiment import Evaluation, Experiment, Unchecked
-from ..methods.algorithm import METHOD_SLOTS, combined, named
+from ..methods.algorithm import combined, named
 from ..methods.recipes import adapter_names, is_adapter_recipe, is_method, recipe_changes
 from ..methods.swap import METHOD, replaced, separate, swap
 from ..paths import NESTED_SLOTS, slot_path

@@ -13,6 +13,7 @@ from ...core.spec.part import Part
 from ...experiments.automatic import automatic_changes
 from ...experiments.editing import METHOD, replace
 from ...experiments.experiment import Experiment
+from ...experiments.methods.algorithm import as_method
 from ...experiments.methods.identity import CoreMethod, core_method, with_method
 from ...experiments.methods.swap import separate
 from ...experiments.paths import differences, has_path, paths_of, value_at
@@ -91,6 +92,31 @@ def outermost(changes: Sequence[Change]) -> list[Change]:
     return [change for change in changes if not any(change.path.startswith(f"{path}.") for path in paths)]
 
 
+def edited_fields(method: CoreMethod, recipe: Experiment | None = None) -> Iterator[tuple[Part, list[str]]]:
+    """Each part of a method with the fields that its name does not tell: those that differ from its recipe's.
+
+    Without a recipe, or if that has no such part, the method's and then the part's defaults count.
+
+    >>> method = core_method(Experiment().changed(**{"local.correct": {"name": "proximal", "mu": 1}}))
+    >>> [fields for _, fields in edited_fields(method)]
+    [['mu']]
+    """
+    own = as_method(method.value)
+    usual = as_method(recipe.method).parts if recipe else type(own).model_construct().defined()
+    usual_parts = {type(part): part for value in usual.values() for part in _as_tuple(value)}
+    parts = [part for value in own.parts.values() for part in _as_tuple(value)]
+    if own.hooks_class:  # the part that calls a subclass's hooks has its parent's arguments too
+        parts = [own.hooks_class.of(own)]
+    for part in parts:
+        defaults = {name: field.default for name, field in type(part).model_fields.items()}
+        expected = defaults | dict(usual_parts.get(type(part), {}))
+        yield part, [name for name, value in part if value != expected.get(name)]
+
+
+def _as_tuple(value: Any) -> tuple[Any, ...]:
+    return value if type(value) is tuple else (value,)
+
+
 def aimed_metrics(before: Experiment | None, after: Experiment | None) -> list[str]:
     """The metrics at which the parts aim that were added or edited, and then those that were removed."""
     if before is None or after is None:
@@ -135,20 +161,31 @@ def _of_value(path: str, before: Any, after: Any, owner: Any = Experiment) -> It
     if _are_parts(after) and [*map(type, after)] == [*map(type, before or ())]:
         for i, (old, new) in enumerate(zip(before, after, strict=True)):
             yield from _of_value(f"{path}.{i}", old, new, owner)
-        return
-    names = dict.fromkeys(at.split(".")[1] for at, _ in differences(before, after, "") if at)
-    if not names and before != after:
+    elif names := _differing_fields(before, after):
+        yield from _of_fields(path, before, after, owner, names)
+    elif before != after:
         field = path.rpartition(".")[2]
         yield Change(path, shown(before, owner, field), shown(after, owner, field), owner)
         yield from _of_kept_fields(path, before, after)
-    if names and names.keys() & hidden_fields(type(after)):
+
+
+def _differing_fields(before: Any, after: Any) -> list[str]:
+    """Those of two parts of one class. Other values have none."""
+    inner_paths = [path for path, _ in differences(before, after, "") if path]
+    return [*dict.fromkeys(path.split(".")[1] for path in inner_paths)]
+
+
+def _of_fields(path: str, before: Any, after: Any, owner: Any, names: Sequence[str]) -> Iterator[Change]:
+    cls = type(after)
+    hidden = hidden_fields(cls)
+    if any(name in hidden for name in names):  # such as a fingerprint, which says only that the object is another
         yield Change(path, before, after, owner)
     for name in names:
-        if name not in type(after).model_fields:  # a keyword of the user's function, which may hold data
-            values = shown(value_at(before, name)), shown(value_at(after, name))
-            yield Change(f"{path}.{name}", *values, after.keyword_fields)
-        elif name not in hidden_fields(type(after)):
-            yield from _of_value(f"{path}.{name}", getattr(before, name), getattr(after, name), type(after))
+        old, new = value_at(before, name), value_at(after, name)
+        if name not in cls.model_fields:  # a keyword of the user's function, which may hold data
+            yield Change(f"{path}.{name}", shown(old), shown(new), after.keyword_fields)
+        elif name not in hidden:
+            yield from _of_value(f"{path}.{name}", old, new, cls)
 
 
 def _of_kept_fields(path: str, before: Any, after: Any) -> Iterator[Change]:

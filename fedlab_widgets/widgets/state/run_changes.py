@@ -10,10 +10,10 @@ from ...core.spec.part import Part
 from ...experiments import labels
 from ...experiments.experiment import Experiment
 from ...experiments.labels.setting_texts import setting_text
-from ...experiments.methods.identity import core_method, with_method
+from ...experiments.methods.identity import USUAL, core_method, with_method
 from ...experiments.remedies import remedies
 from ...experiments.supplied import is_supplied
-from ...runs.comparison.changes import KEPT, Change, choices
+from ...runs.comparison.changes import KEPT, Change, choices, edited_fields
 from ...runs.report.run_names import method_name_of
 from ..kit import field_texts
 from .settings.main_controls import CONTROLS, control_at, controls, value_text
@@ -91,8 +91,8 @@ def worded_choices(former: Experiment, e: Experiment) -> list[Choice]:
 def _worded(change: Change, former: Experiment, e: Experiment) -> Choice:
     path, value = change.path, change.after
     if path in ("name", "method"):
-        before, after = (translate_label(_method_label(each)) for each in (former, e))
-        return Choice("method", f"{translate('Method')}: {before} → {after}", after)
+        before, after = (numerals(", ".join(_method_words(each))) for each in (former, e))
+        return Choice("method", f"{translate('Method')}: {before} → {after}", _method_words(e)[0])
     menus = controls(former, None), controls(e, None)
     for key in NAMED_BY_ENTRY:   # their entries may stand in other slots, as DP-SGD does
         then, now = (each[key] for each in menus)
@@ -124,10 +124,15 @@ def _worded(change: Change, former: Experiment, e: Experiment) -> Choice:
     return Choice("fairness" if path.startswith("fairness.") else path, f"{label}: {before} → {after}", name)
 
 
-def _method_label(e: Experiment) -> str:
-    """That of the recipe that was chosen in the Method menu, or else of the method's parts."""
-    name = method_name_of(e)
-    return core_method(e).label if with_method(name) == with_method("") else labels.method_label(name)
+def _method_words(e: Experiment) -> list[str]:
+    """The label of the recipe that was chosen in the Method menu, or else of the method's parts, and its own values."""
+    name, method = method_name_of(e), core_method(e)
+    is_recipe = with_method(name) != USUAL
+    words = [translate_label(labels.method_label(name) if is_recipe else method.label)]
+    for part, fields in edited_fields(method, with_method(name) if is_recipe else None):
+        others = tuple(field for field in type(part).model_fields if field not in fields)
+        words += field_texts.settings(part, everything=True, skip=others)
+    return words
 
 
 def _parts(value: Any) -> tuple[Part, ...]:

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 
 import numpy as np
 import pytest
@@ -44,6 +45,15 @@ CENTRAL = {"privatise": fl.Gaussian(epsilon=3.0), "aggregate": fl.Mean(weights="
 def test_only_the_users_choices_count(before, after, names):
     found = worded_choices(USUAL.changed(**before), USUAL.changed(**after))
     assert sorted(choice.name for choice in found) == sorted(names)
+
+
+@pytest.mark.parametrize("name", ["fedavg", "mine"])
+@pytest.mark.parametrize(("before", "after", "numbers"), [
+    (fl.FedAdam(lr=0.7), fl.FedYogi(lr=0.004), ["0.7", "0.004"]), (fl.FedAvg(), fl.FedProx(mu=2.5), ["2.5"]),
+    (fl.FedLC(tau=3), fl.FedProx(), ["3"]), (fl.FedAdagrad(), fl.FedBuff(), []), (fl.FedRep(), fl.HeteroFL(), [])])
+def test_a_change_of_method_states_the_values_that_the_user_gave(name, before, after, numbers):
+    found = relation(*(USUAL.changed(name=name).changed(method=method) for method in (before, after)))
+    assert found.keys == ("method",) and re.findall(r"\d[\d.]*", found.text) == numbers
 
 
 @pytest.mark.slow

@@ -10,11 +10,11 @@ from ....core.spec.part import Part
 from ....core.spec.problem import Problem, problems_of
 from ....experiments.editing import edit
 from ....experiments.experiment import Experiment
+from ....experiments.methods.identity import USUAL as USUAL
 from ....experiments.paths import value_at
 from ....experiments.supplied import supplied_in
 from .language_model import following
 
-USUAL = Experiment()
 # The slots that say how clients train and what the server does, in the order of a round.
 TRAINING = (
     "schedule",
