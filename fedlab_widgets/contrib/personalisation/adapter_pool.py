@@ -1,72 +1,29 @@
 import math
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
 import torch
 from pydantic import Field
 from torch import Tensor, nn
 
-from ...core.data.client_data import Data
+from ...core.data.client_data import Data, load_batch
+from ...core.data.model_io import map_tensors
 from ...core.errors import BadInput
 from ...core.spec.part import part, slot
 from ...core.spec.problem import Problem
 from ...core.types import Cohort, State, View
 from ...parts.adapters.fine_tuning import restored_statistics
+from ...parts.adapters.own_head import on_cpu
 from ...parts.net.base import Net
+from ...parts.net.hugging_face import language_model
 from ...parts.net.random_start import frozen_base_warnings
 from ...parts.net.warm_start import WarmStart
+from .adapted import Adapted
 
-LAYERS = nn.Linear, nn.modules.conv._ConvNd   # what adapters stand behind
-SHARPNESS = 10   # weights of chosen adapters are the softmax of this times the cosines
-READ = 1000      # test rows, at most, whose adapters are looked at for a live reading
-
-
-class Adapted(nn.Module):
-    """A frozen Sequential with a pool of adapters, each with a scale and shift for hidden layers, a head and a key."""
-
-    mean: Tensor   # [F], of what the frozen net sees
-
-    def __init__(self, net: nn.Sequential, entries: int, chosen: int):
-        super().__init__()
-        self.net, self.chosen = net, chosen
-        *layers, head = net
-        assert isinstance(head, nn.Linear)
-        widths = {i: len(layer.weight) for i, layer in enumerate(layers) if isinstance(layer, LAYERS)}
-        self.places = list(widths)   # of the layers that are scaled
-        self.scales = nn.ParameterList(torch.ones(entries, width) for width in widths.values())
-        self.shifts = nn.ParameterList(torch.zeros(entries, width) for width in widths.values())
-        self.keys = nn.Parameter(torch.zeros(entries, head.in_features))   # no draws: any pool has the same frozen net
-        self.heads = nn.Parameter(head.weight.detach().expand(entries, -1, -1).clone())
-        self.biases = nn.Parameter(torch.zeros(entries, head.out_features))
-        self.register_buffer("mean", torch.zeros(head.in_features))
-
-    def seen(self, x: Tensor) -> Tensor:
-        """The input [B, F] of the frozen net's last layer."""
-        for layer in list(self.net)[:-1]:
-            x = layer(x)
-        return x
-
-    def query(self, x: Tensor) -> Tensor:
-        """What the frozen net sees in rows [B, ...], less its mean, of length 1 [B, F]."""
-        return nn.functional.normalize(self.seen(x) - self.mean, dim=-1)
-
-    def weights(self, x: Tensor, keys: Tensor) -> Tensor:
-        """What each adapter counts for each row [B, entries]: they add up to 1, and all but those chosen are 0."""
-        near = self.query(x) @ nn.functional.normalize(keys, dim=-1).T
-        least = near.topk(self.chosen).values[:, -1:]
-        return (SHARPNESS * near).masked_fill(near < least, -torch.inf).softmax(-1)
-
-    def forward(self, x: Tensor) -> Tensor:
-        weights = self.weights(x, self.keys)
-        for i, layer in enumerate(list(self.net)[:-1]):
-            x = layer(x)
-            if i in self.places:
-                at = self.places.index(i)
-                scale, shift = (weights @ pool[at] for pool in (self.scales, self.shifts))
-                wide = (*scale.shape, *[1] * (x.dim() - 2))   # one number a channel, where there are images
-                x = x * scale.view(wide) + shift.view(wide)
-        answers = torch.einsum("bf,ekf->bek", x, self.heads) + self.biases
-        return (weights[:, :, None] * answers).sum(1)
+READ = 1000      # samples, at most, from which keys are found, or whose adapters are looked at for a live reading
+READ_TEXTS = 64  # the same for a language model, in which every position counts
+CHUNK = 2**22    # input values, at most, in one pass
 
 
 @part
@@ -80,9 +37,12 @@ class AdapterPool(Net):
     transmitted. Initially every adapter reproduces the frozen model, and the keys are cluster centres of the warm-start
     samples.
 
-    Raises BadInput if `chosen` exceeds `entries`, or if the model is not a Sequential with a hidden layer and a linear
-    last layer. Source: Feng et al. (2023), from its abstract and released code (github.com/chunmeifeng/FedIns: 25
-    entries, 3 chosen). Differs: the paper weights the selected adapters equally, initialises keys at random and trains
+    The hidden layers are the linear ones that `Lora` would adapt, and all convolutions. The last layer is the linear
+    one that is called last. A language model keeps its output layer, and each position selects its own adapters.
+
+    Raises BadInput if `chosen` exceeds `entries`, or if the model has no linear layer.
+    Source: Feng et al. (2023), from its abstract and released code (github.com/chunmeifeng/FedIns: 25 entries,
+    3 chosen). Differs: the paper weights the selected adapters equally, initialises keys at random and trains
     them with a loss term that pulls them towards the samples that selected them.
     """
 
@@ -100,12 +60,7 @@ class AdapterPool(Net):
                           f"choose 1 to {self.entries}, or enlarge the pool", "net.chosen net.entries")
 
     def build(self, inputs: torch.Size, outputs: int) -> Adapted:
-        net = self.of.build(inputs, outputs)
-        layers = list(net) if isinstance(net, nn.Sequential) else []
-        if not layers or not isinstance(layers[-1], nn.Linear) or not any(isinstance(a, LAYERS) for a in layers[:-1]):
-            raise BadInput(f"net.of = {self.of.name} has no hidden layers for adapters to scale; choose mlp or cnn, or "
-                           "a Sequential with a hidden layer and a linear last layer")
-        return Adapted(net, self.entries, self.chosen)
+        return Adapted(self.of.build(inputs, outputs), self.entries, self.chosen)
 
     @property
     def public_rows(self) -> int:
@@ -116,16 +71,18 @@ class AdapterPool(Net):
         return self.of
 
     def warm(self, module: Any, data: Data) -> None:
+        if (model := language_model(module.net)) and model.checkpointing:
+            raise BadInput(f"net.of.gradient_checkpointing = True is not supported by net = {self.name}; set it to "
+                           "False")
         self.of.warm(module.net, data)
         module.net.requires_grad_(False)
-        head = module.net[-1]
         with torch.no_grad(), restored_statistics(module.net):
-            module.heads.copy_(head.weight)
-            if head.bias is not None:
-                module.biases.copy_(head.bias)
-            some = data.x[torch.randperm(len(data.x))[:READ].to(data.x.device)].to("cpu", head.weight.dtype)
-            module.mean.copy_(module.seen(some).mean(0))
-            module.keys.copy_(centres(module.query(some), self.entries))
+            with torch.random.fork_rng(devices=[]):   # dropout must not change which samples are drawn below
+                module.fit_to(*(_inputs(module, data, torch.zeros(n, dtype=torch.int64)) for n in (2, 3)))
+            some = torch.randperm(len(data.x))[:READ_TEXTS if model else READ]
+            chunks = [_inputs(module, data, rows) for rows in _chunks(module, data.x, some)]
+            module.mean.copy_(_seen(module, chunks).mean(0))
+            module.keys.copy_(centres(module.query(_seen(module, chunks)), self.entries))
 
     def remarks(self, plan: Any) -> Iterator[str]:
         return frozen_base_warnings(self, self.of)
@@ -134,10 +91,13 @@ class AdapterPool(Net):
         """How the adapters share the test rows of each group [groups, entries]: means of their weights, and how many
         rows there are [groups, 1]."""
         world, data = plan.world, plan.world.data
-        some = slice(None, None, max(1, len(data.test_x) // READ))
+        step = max(1, len(data.test_x) // (READ_TEXTS if language_model(world.net) else READ))
+        some, keys = torch.arange(0, len(data.test_x), step), world.layout.views(state.model)["keys"]
         with torch.no_grad():
-            weights = world.net.weights(data.test_x[some], world.layout.views(state.model)["keys"])
-        rows = nn.functional.one_hot(data.test_group[some], len(data.groups)).to(weights)
+            found = [world.net.weights(load_batch(data.test_x, data.test_y, rows)[0], keys)
+                     for rows in _chunks(world.net, data.test_x, some)]
+        weights = torch.cat([each.reshape(len(each), -1, self.entries).mean(1) for each in found])
+        rows = nn.functional.one_hot(data.test_group[::step], len(data.groups)).to(weights)
         return rows.T @ weights / rows.sum(0)[:, None].clamp(min=1), rows.sum(0)[:, None]
 
     def figures(self, plan: Any, state: State) -> dict[str, float]:
@@ -170,6 +130,23 @@ class AdapterPool(Net):
         return (f"{self.of.phrase()}, then frozen, with a pool of {self.entries} adapters that scale and shift its "
                 f"hidden layers and have their own last layers, of which each sample used {self.chosen} (FedIns, "
                 "Feng et al., 2023)")
+
+
+def _chunks(module: Adapted, x: Any, samples: Tensor) -> tuple[Tensor, ...]:
+    """Samples in passes that fit into memory. Lazily loaded ones do not tell their size."""
+    is_large = language_model(module) is not None or not isinstance(x, Tensor)
+    return samples.split(8 if is_large else max(1, CHUNK // x[0].numel()))
+
+
+def _inputs(module: Adapted, data: Data, samples: Tensor) -> Any:
+    """Training inputs as the model takes them before it has moved to the run's device."""
+    has_tokens = data.integer_inputs and any(isinstance(layer, nn.Embedding) for layer in module.modules())
+    return map_tensors(partial(on_cpu, dtype=torch.int64 if has_tokens else module.keys.dtype),
+                       load_batch(data.x, data.y, samples)[0])
+
+
+def _seen(module: Adapted, chunks: list[Any]) -> Tensor:
+    return torch.cat([module.seen(x).flatten(0, -2) for x in chunks])
 
 
 def centres(rows: Tensor, count: int) -> Tensor:

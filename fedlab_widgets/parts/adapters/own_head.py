@@ -51,9 +51,9 @@ def _last_layer(net: nn.Module, data: Data) -> frozenset[str]:
         x = load_batch(data.x, data.y, torch.arange(min(2, len(data.y))))[0]
         if data.integer_inputs:  # they are stored as floats, and may be tokens
             with suppress(Exception):
-                return head_names(model, map_tensors(partial(_on_cpu, dtype=torch.int64), x), select)
+                return head_names(model, map_tensors(partial(on_cpu, dtype=torch.int64), x), select)
         try:
-            return head_names(model, map_tensors(_on_cpu, x), select)
+            return head_names(model, map_tensors(on_cpu, x), select)
         except Exception as error:
             raise BadInput(
                 f"net.of = {type(net).__name__} fails on a batch of two samples on the CPU ({error!s:.200}), so its "
@@ -61,5 +61,5 @@ def _last_layer(net: nn.Module, data: Data) -> frozenset[str]:
             ) from error
 
 
-def _on_cpu(tensor: Tensor, dtype: torch.dtype = torch.float32) -> Tensor:
+def on_cpu(tensor: Tensor, dtype: torch.dtype = torch.float32) -> Tensor:
     return tensor.to("cpu", dtype if tensor.is_floating_point() else None)

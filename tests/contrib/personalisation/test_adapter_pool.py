@@ -18,6 +18,7 @@ def by_hand(chosen):
         frozen[0].bias.zero_()
         net.keys.copy_(torch.eye(2) * 3)   # their length does not count
         net.heads.copy_(torch.tensor([[[1.0, 1.0], [0.0, 0.0]], [[0.0, 0.0], [1.0, 1.0]]]))
+        net.biases.zero_()
         net.scales[0].copy_(torch.tensor([[2.0, 2.0], [1.0, 1.0]]))
         net.shifts[0].copy_(torch.tensor([[0.0, 0.0], [0.5, 0.5]]))
     return net
@@ -71,8 +72,8 @@ def test_centres_of_clusters():
 def test_bad_input():
     with pytest.raises(fl.BadInput, match=r"net.chosen = 5 exceeds .* net.entries = 3; choose 1 to 3"):
         fl.Experiment(net=fl.AdapterPool(entries=3, chosen=5))
-    with pytest.raises(fl.BadInput, match="net.of = logistic has no hidden layers"):
-        fl.AdapterPool(of=fl.Logistic()).build(torch.Size([4]), 2)
+    with pytest.raises(fl.BadInput, match="net.of"):
+        Adapted(nn.Conv1d(1, 2, 3), 2, 1)
 
 
 def test_views_tell_which_kinds_of_images_share_adapters():
