@@ -6,7 +6,6 @@ from ...experiments.recipes.book import group
 from ...experiments.recipes.compositions import compose
 from ...experiments.recipes.personalisation import COMMON
 from ...parts.aggregate.mean import Mean
-from ...parts.correct.l1_penalty import L1Penalty
 from ...parts.distribute.own_models import OwnModels
 from ...parts.distribute.own_models_keep_layers import OwnModelsKeepLayers
 from ...parts.encode.top_k import TopK
@@ -30,13 +29,14 @@ from .soft_mask import SoftMask
 
 enter = group("models of their own")
 
-# Graphs of two kinds, in which features mean different labels. Each client's masks stay at home; as strong as in the
-# paper, the pull on them takes no weight out of use in so few rounds.
+# Graphs of two kinds, in which features mean different labels. Each client's masks stay local. They have no L1
+# penalty: Adam would scale its small gradient up to a full step, and erase them.
 FED_PUB = "Baek et al. (2023)"
 SUBGRAPHS: dict[str, Any] = {
     "partition": Natural(), "distribute": OwnModelsKeepLayers(layers=("mask.*",)), "rounds": 20,
-    "local": SGD(lr=0.1, epochs=3, batch=16, correct=(L1Penalty(strength=0.001, layers=("mask.*",)),))}
-LEFT_OUT = "The proximal term is left out, and the server computes the similarity without the local masks."
+    "local": SGD(lr=0.1, epochs=3, batch=16)}
+LEFT_OUT = ("The proximal term and the L1 penalty are left out, since neither has a gradient in the released code. So "
+            "nothing makes the masks sparse. The server computes the similarity without the local masks.")
 enter(
     "fed-pub", "Personalised subgraph learning: each client averages the models whose outputs resemble its own.",
     FED_PUB, label="FED-PUB",

@@ -222,7 +222,7 @@ def test_graphs_that_contradict_each_other(tmp_path):
             "the same, tau = 1": plain | {"distribute": fl.OwnModels(), "aggregate.tau": 1},
             average: plain | {"aggregate": fl.Mean(weights="samples"), "distribute": fl.Broadcast()},
             alone: plain | {"aggregate": fl.Mean(weights="samples"), "distribute": fl.KeepLayers(layers=("*",))},
-            sparse: {"rounds": 80, "local.correct.0.strength": 0.01, "net.cut": 0.01}}
+            sparse: {"rounds": 80, "local.correct": fl.L1Penalty(strength=0.01, layers=("mask.*",)), "net.cut": 0.01}}
     found = {way: np.array([on_graphs(tmp_path, seed, **c) for seed in range(3)]) for way, c in ways.items()}
     for way, runs in found.items():
         print(f"{way:20} accuracy", *(f"{a:.3f}" for a in runs[:, 0]), " inside / across",
