@@ -319,7 +319,9 @@ def headline(r: Reading) -> str:
     """The gap with its interval, and the places that it comes down to."""
     who, others, gap = people(r.gap.second.group), people(r.gap.first.group), r.gap
     size = f"{gap.points:.1f} points less often than" if signed(gap.points) != "0.0" else "as often as"
-    ends = " to ".join(signed(end).removeprefix("+") for end in (gap.low, gap.high))
+    # The interval is of how much less often, or in a tie of how much more often.
+    interval = (gap.low, gap.high) if signed(gap.points) != "0.0" else (-gap.high, -gap.low)
+    ends = " to ".join(signed(end).removeprefix("+") for end in interval)
     chance = "" if gap.clear else ", which could be chance"
     subject = f"Among {r.among}, {who}" if r.among else capital(who)
     if r.caveat:

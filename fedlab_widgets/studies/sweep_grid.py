@@ -28,8 +28,9 @@ from ..compat.sweep_stored import earlier_row, specs_below, with_earlier_default
 from ..core.data.headline import Headline
 from ..core.errors import BadInput
 from ..core.events import Event
+from ..core.imports import PACKAGE
 from ..core.spec.data_fields import shown
-from ..core.spec.part import Part, Spec, registered
+from ..core.spec.part import Part, Spec, parts_in, registered
 from ..core.spec.problem import problems_of
 from ..core.text import listed
 from ..core.types import Stop, never
@@ -389,11 +390,11 @@ def by_name(path: str, values: Any, e: Experiment, argument: str = "axes",
                        f"{{{path!r}: [{values!r:.60}]}}")
     else:
         values, found = list(values), {}
-        for i, value in enumerate(values, 1):
-            if path == METHOD:
-                name, safe = row_name(e, value, hide=False), row_name(e, value)
-            else:
-                name, safe = _name_of(value, hide=False), _name_of(shown_at(e, path, value))
+        names = [row_name(e, value, hide=False) if path == METHOD else _name_of(value, hide=False) for value in values]
+        for i, (name, value) in enumerate(zip(names, values, strict=True), 1):
+            safe = row_name(e, value) if path == METHOD else _name_of(shown_at(e, path, value))
+            if names.count(name) > 1 and _is_built_in(value):   # one part or method with other arguments
+                name = safe = repr(value)
             stored = (Path(at).name for at, *_ in os.walk(Path(out).expanduser())) if out else ()
             found[name if name == safe or slug(name) in stored else f"{safe} ({i})"] = value
         if len(found) < len(values):
@@ -405,6 +406,12 @@ def by_name(path: str, values: Any, e: Experiment, argument: str = "axes",
         raise BadInput(f"{argument}: names of {path} differ only in characters that folder names ignore, such as "
                        f'capitals; pass other names, as in {{{path!r}: {{"first": …, "second": …}}}}')
     return found
+
+
+def _is_built_in(value: Any) -> bool:
+    """Whether it is a part or method whose arguments can be shown. Those of a user's class may hold data."""
+    specs = (value, *parts_in(value)) if isinstance(value, Spec) else ()
+    return bool(specs) and all(type(spec).__module__.startswith(f"{PACKAGE}.") for spec in specs)
 
 
 def _name_of(value: Any, hide: bool = True) -> str:

@@ -131,3 +131,27 @@ def test_a_sweeps_text_names_the_seed_of_an_epsilon_that_depends_on_it(tmp_path)
     (sentence,) = [each for each in paragraph.split(". ") if f"= {first:.3g}" in each]
     assert first != second and "seed 0" in sentence
     assert e.local.phrase() in paragraph and fl.Proximal().phrase() in table and "learning rate" not in table
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_reports_of_a_nearly_constant_model_name_its_samples_and_the_real_cause(tmp_path):
+    generator = torch.Generator().manual_seed(0)
+    x, y = torch.randn(3000, 3, generator=generator), (torch.rand(3000, generator=generator) < 0.2).long()
+
+    def trained(name, weight=None, **changes):
+        loss = {"loss": nn.CrossEntropyLoss(torch.tensor([1.0, weight]))} if weight else {}
+        task = fl.from_arrays(x, y, group=torch.arange(3000) % 2, favourable=1, **loss)
+        e = fl.Experiment(task=task, partition=fl.IID(clients=3), net=fl.Logistic(), rounds=4, **changes)
+        return fl.run(e, tmp_path / name, progress=False)
+
+    plain = trained("plain")
+    assert f"{plain.groups.samples.sum():,} validation samples" in plain._repr_html_()
+    assert "constant" in trained("backdoor", attack=fl.Backdoor(liars=0))._repr_html_()
+    private = trained("private", fairness=fl.FairThresholds(), local=fl.SGD().private(epsilon=50))
+    assert any("one class" in warning for warning in private.warnings)
+    light, heavy = trained("light", 2.0), trained("heavy", 3.0)
+    assert fl.difference(plain, light).changes == {
+        "task.loss": ("default", light.experiment.task.objective.value.loss_name)
+    }
+    assert [*fl.difference(light, heavy).changes] == ["task.loss or metrics"]

@@ -59,7 +59,7 @@ def test_the_summary_states_the_automatic_values_that_privacy_changed(tmp_path):
     assert f"0.1 → {rate}" in fl.privacy_tradeoff(small(), [0.1], seeds=1, out=tmp_path, workers=1).summary()
 
 
-@pytest.mark.filterwarnings("ignore:the privacy noise hides the counts")
+@pytest.mark.filterwarnings("ignore:.*the privacy noise hides the counts")
 def test_a_wider_call_reuses_the_runs(found):
     written = {file: file.stat().st_mtime_ns for file in found.sweep.path.rglob("events*")}
     wider = fl.privacy_tradeoff(small(), [1, math.inf], seeds=1, out=found.sweep.path, workers=1)

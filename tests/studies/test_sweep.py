@@ -13,6 +13,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.runs.progress import bar_console
 from fedlab_widgets.studies.sweep import Sweep, sweep
 from fedlab_widgets.studies.sweep_chart import WORST
+from fedlab_widgets.studies.sweep_grid import Grid
 from fedlab_widgets.studies.sweep_table import cells
 
 BASE = fl.Experiment(name="swept", task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=2,
@@ -105,7 +106,7 @@ def test_a_cell_shows_a_map_or_a_table(found):
 
 @pytest.mark.parametrize("changes, said", [
     ({"axes": {"aggregate": []}}, "aggregate has no values"),
-    ({"axes": {"aggregate": [fl.Mean(), fl.Mean(weights="uniform")]}}, "two values of aggregate have the same name"),
+    ({"axes": {"aggregate": [fl.Mean(), fl.Mean()]}}, "two values of aggregate have the same name"),
     ({"axes": {"local.lr": {"a b": 0.1, "a/b": 0.2}}}, "names of local.lr differ only in characters"),
     ({"axes": {"local.lr": [0.1, -1.0]}}, "^-1.0: local.lr = -1.0 is not allowed"),
     ({"axes": {"attack": {"one": fl.SignFlip(liars=(4,))}}}, "^one: attack.liars = 4 is not a valid client ID"),
@@ -312,3 +313,10 @@ def test_a_summary_still_exports_itself_and_names_the_best_rows(tmp_path):
     table = found.summary()
     assert (table.csv(), table.latex(), table.best(("32",))) == (found.to_csv(), found.to_latex(), {("0.3",)})
     assert len(found.chart("accuracy", "curves").marks) == 4 and len(found.charts("accuracy", "curves")) == 2
+
+
+def test_values_that_differ_only_in_an_argument_are_named_with_it():
+    axes = {"method": [fl.FedAvg(), fl.FedProx(mu=0.5), fl.FedProx(mu=0.05)],
+            "encode": [fl.TopK(), fl.TopK(fraction=0.5)]}
+    assert Grid.of(BASE, axes).axes == {"method": ("FedAvg", "FedProx(mu=0.5)", "FedProx(mu=0.05)"),
+                                        "encode": tuple(map(repr, axes["encode"]))}

@@ -223,6 +223,10 @@ class FairThresholds(Fairness):
     def _warning(self, world: World, answers: Tensor) -> str:
         if self.stays:
             return ""
+        if world.privacy_unit and not answers.any():   # the noisy counts cannot tell the two causes apart
+            return Problem("the model nearly always predicts one class, or the privacy noise hides the counts, so the "
+                           "mitigation changes no threshold",
+                           "train until the model predicts both classes, or use a larger epsilon or more data")
         if world.privacy_unit:
             return hidden_groups(world, answers)
         positives = answers.view(len(answers), len(world.data.groups), 2, -1)[:, :, 1].sum((0, 2)).tolist()

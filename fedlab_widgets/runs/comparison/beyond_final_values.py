@@ -45,6 +45,8 @@ def convergence(pairs: Sequence[Pair], quality: Effect) -> Effect | None:
     if len(by_seed) > 1:
         effect = over_seeds(rounds, [each.before for each in by_seed], [each.after for each in by_seed])
         effect = with_agreement(replace(effect, margin=max(effect.margin, 1)), by_seed)
+        longest = max(round for first, _ in curves for round in first) - 1  # no difference can exceed it
+        effect = replace(effect, limits=(max(effect.limits[0], -longest), min(effect.limits[1], longest)))
     fewer, more = sorted((effect.before, effect.after))
     return effect if effect.direction and more >= LEAST_SLOWDOWN * fewer else None
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from textwrap import shorten
+from typing import Any
 
 from ...experiments.automatic import automatic_changes
 from ...experiments.experiment import Experiment
@@ -76,11 +77,27 @@ def _changed_task(first: Task, second: Task) -> dict[str, tuple[str, str]]:
         for name in before | after
         if before.get(name) != after.get(name)
     }
+    losses = _loss_name(first), _loss_name(second)
+    if losses[0] != losses[1]:
+        found["task.loss"] = losses
+    elif _objective(first) != _objective(second) and not found:  # class weights may be private, so they are not shown
+        found["task.loss or metrics"] = losses[0], "the same with other values or code"
     if first.has_noisy_counts != second.has_noisy_counts:
         found["task.noisy_counts"] = str(first.has_noisy_counts), str(second.has_noisy_counts)
     if repr(first) != repr(second):
         found["task"] = _short(first), _short(second)
     return found or {"task": (_short(first), "other samples, loss or metrics")}
+
+
+def _objective(task: Task) -> Any:
+    return dict(task).get("objective")
+
+
+def _loss_name(task: Task) -> str:
+    objective = _objective(task)
+    if objective is None:
+        return "default"
+    return (objective.value.loss_name or "default") if objective.available else objective.title
 
 
 def _short(value: object) -> str:

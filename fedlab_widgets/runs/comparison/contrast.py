@@ -191,7 +191,7 @@ def _warning_notes(pairs: Sequence[Pair]) -> Iterator[str]:
 
 
 def few_evaluations_note() -> str:
-    return translate("There are too few evaluations to allow for the variation between rounds.")
+    return translate("The runs differ in too few evaluations to allow for the variation between rounds.")
 
 
 def post_processing_note() -> str:

@@ -125,7 +125,9 @@ def _disparity(run: StoredRun) -> str:
         gap = disparity_summary(run.experiment, run.events)
         return f"{gap.label}: {gap.value} ({gap.note}), from counts with {caveat}." if gap.note else ""
     with suppress(BadInput):   # no groups, or nobody is favoured
-        return reading.headline(reading.read(of_run(run), draws=0))
+        sentence = reading.headline(reading.read(of_run(run), draws=0))
+        last = last_of_groups(run.events)
+        return f"{sentence} {gap_samples(run.experiment, last)}".strip() if last else sentence
     return ""
 
 

@@ -80,6 +80,8 @@ def _convergence(experiment: Experiment, events: Sequence[Event]) -> Summary:
                        translate("{metric} is undefined for these predictions.", metric=label))
     if headline.column != metric.name or headline.scale == "exp" or not math.isfinite(metric.baseline):
         note, caveat = _beside(headline.beside, last), ""
+        if experiment.attack and metric.is_class_accuracy and not experiment.own_models:
+            caveat = _like_constant(experiment, start, last)   # such a model gives a trigger its one label too
     elif metric.is_class_accuracy:
         note = translate("majority class {value}", value=formatted(headline, start.majority))
         caveat = _joined(_like_constant(experiment, start, last), _few_samples(value, _tested(start, last)))

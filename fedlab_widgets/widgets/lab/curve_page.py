@@ -20,7 +20,7 @@ from ...runs.run import Run
 from ...studies.response.curve import Curve, Point
 from ...studies.response.plots import main_metrics, places, plots_of
 from ..state.curves.axis import Axis, replaced_menus
-from ..state.run_changes import worded_choices
+from ..state.run_changes import nearest, relation
 from ..state.settings.main_controls import CONTROLS, controls
 from ..state.settings.menu_words import in_menu_words
 from ..state.settings.partition_preview import Preview
@@ -93,8 +93,9 @@ def sentence_state(axis: Axis, curves: Sequence[Curve], settings: Sequence[Exper
     """The last curve at a value, against the curve that differs least from it, or else against the reference value."""
     own, heading = curves[-1].points[value], f"{axis.label(value)}."
     if len(curves) > 1:
-        nearest = min(range(len(curves) - 1), key=lambda i: len(worded_choices(settings[i], settings[-1])))
-        name, reference = curves[nearest].name, curves[nearest].points[value]
+        relations = {i: relation(other, settings[-1]) for i, other in enumerate(settings[:-1])}
+        closest = curves[nearest(relations, len(relations)) or 0]
+        name, reference = closest.name, closest.points[value]
         heading = f"{heading[:-1]}, {curves[-1].name}."
     else:
         name, reference = axis.label(axis.reference), curves[0].points[axis.reference]

@@ -91,8 +91,8 @@ def worded_choices(former: Experiment, e: Experiment) -> list[Choice]:
 def _worded(change: Change, former: Experiment, e: Experiment) -> Choice:
     path, value = change.path, change.after
     if path in ("name", "method"):
-        before, after = (numerals(", ".join(_method_words(each))) for each in (former, e))
-        return Choice("method", f"{translate('Method')}: {before} → {after}", _method_words(e)[0])
+        before, after = _method_text(former), _method_text(e)
+        return Choice("method", f"{translate('Method')}: {before} → {after}", _method_text(e, is_short=True))
     menus = controls(former, None), controls(e, None)
     for key in NAMED_BY_ENTRY:   # their entries may stand in other slots, as DP-SGD does
         then, now = (each[key] for each in menus)
@@ -124,15 +124,21 @@ def _worded(change: Change, former: Experiment, e: Experiment) -> Choice:
     return Choice("fairness" if path.startswith("fairness.") else path, f"{label}: {before} → {after}", name)
 
 
-def _method_words(e: Experiment) -> list[str]:
-    """The label of the recipe that was chosen in the Method menu, or else of the method's parts, and its own values."""
+def _method_text(e: Experiment, is_short: bool = False) -> str:
+    """The label of the recipe that was chosen in the Method menu, or else of the method's parts, and its own values.
+
+    The short form, for a run's name, has only the numbers, under their names in Python.
+    """
     name, method = method_name_of(e), core_method(e)
     is_recipe = with_method(name) != USUAL
     words = [translate_label(labels.method_label(name) if is_recipe else method.label)]
     for part, fields in edited_fields(method, with_method(name) if is_recipe else None):
         others = tuple(field for field in type(part).model_fields if field not in fields)
-        words += field_texts.settings(part, everything=True, skip=others)
-    return words
+        if is_short:
+            words += [f"{field} {value:g}" for field, value in part if field in fields and type(value) in (int, float)]
+        else:
+            words += field_texts.settings(part, everything=True, skip=others)
+    return numerals(", ".join(words))
 
 
 def _parts(value: Any) -> tuple[Part, ...]:

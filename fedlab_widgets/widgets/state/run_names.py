@@ -10,6 +10,7 @@ from ...core.language import translate
 from ...core.text import without_folders
 from ...drawing.short_names import elided
 from ...experiments.experiment import Experiment
+from ...runs.comparison.changes import Cause, setting_changes
 from ...runs.report.run_names import run_names, with_number
 from ...runs.store.lineage import branchings, experiment_in
 from ..kit import field_texts
@@ -46,6 +47,8 @@ def names_for(run: RunEntry, origin: RunEntry | None, reference: RunEntry | None
     undone = {each.key for each in worded_choices(origin.experiment, reference.experiment)} - {
         each.key for each in every
     }
+    if any(each.key == "method" for each in every):  # its name has the method's own numbers
+        undone |= {change.path for change in setting_changes(origin.experiment, e) if change.cause == Cause.METHOD}
     named = [*(each for each in latest if each.key not in undone), *every]
     return [_listed([*dict.fromkeys(without_folders(each.name) for each in named)])]
 

@@ -123,6 +123,15 @@ def test_a_name_begins_with_the_latest_change_even_within_an_entry(screen):
 
 
 @pytest.mark.slow
+def test_a_name_has_the_method_with_its_numbers(screen):
+    s = screen(DIGITS.changed(rounds=1))
+    for method in (fl.FedAdam(), fl.FedYogi(lr=0.1), fl.FedYogi(lr=0.02), fl.FedProx(mu=0.5)):
+        s.lab.experiment = s.lab.experiment.changed(method=method)
+        s.start()
+    assert chips(s.lab) == ["FedAdam", "FedYogi, lr 0.1", "FedYogi, lr 0.02", "FedProx, mu 0.5"]
+
+
+@pytest.mark.slow
 def test_a_pin_outlasts_runs_and_opening_a_run_writes_nothing(screen, tmp_path):
     s = screen(DIGITS)
     s.start(), s.set(aggregate="median"), s.start(), s.set(partition="dirichlet"), s.start()
