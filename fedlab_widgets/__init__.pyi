@@ -74,6 +74,7 @@ from .contrib.recommendation.item_embeddings import ItemEmbeddings as ItemEmbedd
 from .contrib.recommendation.item_scores import ItemScores as ItemScores
 from .contrib.robustness.flag import Flag as Flag
 from .contrib.robustness.reputation import Reputation as Reputation
+from .contrib.robustness.uniform_noise import UniformNoise as UniformNoise
 from .contrib.seeded_updates.forward_gradients import ForwardGradients as ForwardGradients
 from .contrib.seeded_updates.rebuilt import Rebuilt as Rebuilt
 from .contrib.seeded_updates.relayed import Relayed as Relayed

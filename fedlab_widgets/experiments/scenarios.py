@@ -7,6 +7,7 @@ from ..core.errors import BadInput
 from ..core.spec.part import Part, catalogue, catalogue_key
 from ..core.spec.scenario import Scenario
 from .experiment import Experiment
+from .methods.identity import baseline_name
 from .paths import slot_path
 from .recipes import BOOK, Recipe
 from .standard_settings import SETTINGS
@@ -61,7 +62,7 @@ def experiments_of(entry: Entry) -> tuple[Experiment, Experiment]:
     else:
         start, chosen = setting, {slot_path(entry.slot): catalogue_key(entry)}
     run = start.changed(**{**scenario.shared, **chosen, **scenario.changes})
-    baseline = {"name": f"{run.name[:51]}-baseline", **scenario.shared, **scenario.baseline}
+    baseline = {"name": baseline_name(run.name), **scenario.shared, **scenario.baseline}
     return run, setting.changed(**baseline)
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import re
 import tomllib
 from collections.abc import Iterator
@@ -11,16 +10,19 @@ from statistics import mode
 from typing import NamedTuple
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.text import listed
 from fedlab_widgets.experiments import labels
+from fedlab_widgets.experiments.demonstrations.book import demonstration_of, demonstrations
+from fedlab_widgets.experiments.demonstrations.papers import paper_of
+from fedlab_widgets.experiments.demonstrations.record import Demonstration, fingerprint
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
-from fedlab_widgets.runs.comparison.rule import Effect
 from fedlab_widgets.studies.leaderboards.baselines import baselines, stored_results
 from fedlab_widgets.studies.leaderboards.problems import CHALLENGES
 
 from ..manual.bibliography import linked
-from .comparisons import Comparison, comparisons
-from .measurements import FILE, Store, fingerprint, load
-from .scores import METRICS, effect, rows, seeds
+from .measurements import FILE, Store, load
+from .scores import METRICS, rows, seeds
+from .verdicts import against
 
 # Each problem's groups, each named by one of its recipes, and then single recipes from other groups.
 PROBLEMS = {
@@ -49,9 +51,6 @@ SPECIALISED = {name for name in BOOK if BOOK[name].tag in SPECIALISED_GROUPS} | 
     "pcb-merging", "fedamd", "fedamd-sequential", "fed-pub", "fed-pub-gcn", "functional-similarity", "fedins", "fedcac",
     "stable-rps", "bag-labels", "multiwinner", "equitable-sampling", "aranyani", "flag", "frl", "rffl", "sybilwall",
     "modest", "learned-links", "fedd2s", "offsite", "crash", "mos", "mhr", "scalearn", "mixture-of-supernets"}
-# Attacks and partitions are conditions, which neither win nor lose.
-CONDITIONS = {BOOK["alie"].tag, BOOK["pid-iid"].tag}
-VERDICTS = {"better": "beats", "worse": "**trails**", "equal": "equals", "undecided": "undecided against"}
 # The beginnings of sentences in the leaderboards' captions that their introduction covers.
 EXPLAINED = ("A run's score is", "The rows are numbered", "A row is on the frontier")
 
@@ -98,16 +97,8 @@ def problem_index() -> str:
                   for problem, (groups, others) in PROBLEMS.items()])
 
 
-def verdict(comparison: Comparison, found: Effect) -> str:
-    if math.isnan(found.margin):
-        return "untested against"
-    if found.direction and BOOK[comparison.recipe].tag in CONDITIONS:
-        return "above" if found.direction > 0 else "below"
-    return VERDICTS[found.verdict]
-
-
-def setting(comparison: Comparison) -> str:
-    return ", ".join(filter(None, [type(comparison.experiment.task).__name__, comparison.setting]))
+def setting(demonstration: Demonstration) -> str:
+    return ", ".join(filter(None, [type(demonstration.experiment.task).__name__, demonstration.label]))
 
 
 def training(e: fl.Experiment) -> str:
@@ -131,21 +122,17 @@ def leaderboard_with(e: fl.Experiment) -> str:
     return ranked().get(training(e), ("", ""))[0]
 
 
-def group_table(group: list[Comparison], store: Store) -> str:
-    records, usual = [], mode(each.metrics[0] for each in group)
+def group_table(group: list[Demonstration], store: Store) -> str:
+    records, usual = [], mode(each.metric_names[0] for each in group)
     for each in group:
-        (own, *others), (metric, *further) = rows(each, store), each.metrics
-        effects = [(other, effect(each, store, own, other)) for other in others if metric in other.values]
-        # The trivial predictor is worth the space only if the recipe is not known to beat it.
-        shown = [(other, found) for other, found in effects if other.experiment or found.verdict != "better"]
+        (own, *others), (metric, *further) = rows(each, store), each.metric_names
         label, result = METRICS[metric].label, own.text(metric)
         if problem := leaderboard_with(each.experiment):
             result = f"[on the leaderboard](#{problem}-leaderboard)"
         records.append({
             "Recipe": link(own.label), "Setting": setting(each), "Seeds": str(len(seeds(each, store))),
             METRICS[usual].label: result if metric == usual else f"{label}: {result}",
-            "Against": "<br>".join(f"{verdict(each, found)} *{other.label}* ({other.text(metric)})"
-                                   for other, found in shown),
+            "Against": "<br>".join(against(each, store)),
             "Also (first baseline)": "<br>".join(
                 f"{METRICS[name].label}: {own.text(name, False)} ({others[0].text(name, False)})" for name in further)})
     return table(records)
@@ -171,8 +158,8 @@ def facts(name: str) -> dict[str, str]:
 def entry(name: str, results: list[Result]) -> Iterator[str]:
     yield f"### `{name}`"
     yield f"**{labels.method_label(name)}.** {labels.method_description(name)}"
-    if listed := facts(name):
-        yield "\n".join(f"- {kind}: {fact}" for kind, fact in listed.items())
+    if stated := facts(name):
+        yield "\n".join(f"- {kind}: {fact}" for kind, fact in stated.items())
     for result in results:
         if result.title or name not in result.recipes:
             continue
@@ -206,7 +193,12 @@ def groups(chosen: set[str]) -> Iterator[str]:
             continue
         yield f"## {labels.method_group_label(tag)}"
         yield f"Use {'these recipes' if len(names) > 1 else 'this recipe'} {when}."
-        yield group_table([each for each in comparisons() if each.recipe in names], store)
+        indexed = [demonstration_of(BOOK[name]) for name in names if paper_of(name)]
+        if others := [each for each in demonstrations() if each.name in names and each not in indexed]:
+            yield group_table(others, store)
+        if indexed:
+            yield (f"The [index of papers](../gallery/README.md) has the result{'s' * (len(indexed) > 1)} of "
+                   f"{listed(link(f'`{each.name}`') for each in indexed)}.")
         if elsewhere := [link(f"`{name}`") for name in members if name in SPECIALISED - chosen]:
             yield f"In the gallery: {', '.join(elsewhere)}."
         for result in results:

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
 import math
 import time
 import warnings
-from functools import cache
 from pathlib import Path
 
 import numpy as np
@@ -24,13 +22,6 @@ QUICK_SECONDS = 2
 
 Metrics = dict[str, float]
 Store = dict[str, dict[str, Metrics]]   # by fingerprint, then by seed
-
-
-@cache
-def fingerprint(experiment: fl.Experiment) -> str:
-    """A digest of all settings, defaults included, so that equal runs are shared and changed ones are missed."""
-    settings = experiment.model_dump(mode="json") | {"name": None}
-    return hashlib.sha256(json.dumps(settings, sort_keys=True).encode()).hexdigest()[:12]
 
 
 def measure(experiment: fl.Experiment, seed: int) -> Metrics:

@@ -8,11 +8,12 @@ from typing import NamedTuple
 import numpy as np
 
 import fedlab_widgets as fl
+from fedlab_widgets.experiments.demonstrations.record import Demonstration, fingerprint
+from fedlab_widgets.experiments.demonstrations.rivals import UNTUNED
 from fedlab_widgets.runs.comparison.rule import Effect, over_seeds
 from fedlab_widgets.runs.report import run_metrics
 
-from .comparisons import UNTUNED, Comparison
-from .measurements import QUICK_SEEDS, SEEDS, Metrics, Store, fingerprint
+from .measurements import QUICK_SEEDS, SEEDS, Metrics, Store
 
 
 class Metric(NamedTuple):
@@ -82,37 +83,40 @@ def value(stored: Metrics, metric: str) -> float:
     return stored[metric]
 
 
-def seeds(comparison: Comparison, store: Store) -> tuple[int, ...]:
-    """The largest set of seeds that every run has."""
+def seeds(demonstration: Demonstration, store: Store) -> tuple[int, ...]:
+    """Those that the demonstration asks for, or else the largest set that every run has."""
+    if demonstration.seeds:
+        return tuple(range(1, demonstration.seeds + 1))
     for chosen in (QUICK_SEEDS, SEEDS):
-        if all(str(seed) in store[fingerprint(run)] for run in comparison.runs for seed in chosen):
+        if all(str(seed) in store[fingerprint(run)] for run in demonstration.runs for seed in chosen):
             return chosen
     return SEEDS[:1]
 
 
-def effect(comparison: Comparison, store: Store, own: Row, other: Row) -> Effect:
-    """How the recipe differs from another row in the comparison's first metric."""
-    name = comparison.metrics[0]
+def effect(demonstration: Demonstration, store: Store, own: Row, other: Row) -> Effect:
+    """How the recipe differs from another row in the demonstration's first metric."""
+    name = demonstration.metric_names[0]
     shown = METRICS[name]
     metric = run_metrics.Metric(name, shown.label, "%" if shown.scale == 100 else "", shown.higher_is_better)
-    samples = store[fingerprint(comparison.experiment)]["1"]["test_samples"] if name in ON_TEST_SET else None
+    samples = store[fingerprint(demonstration.experiment)]["1"]["test_samples"] if name in ON_TEST_SET else None
     return over_seeds(metric, other.values[name] / shown.scale, own.values[name] / shown.scale, samples)
 
 
-def rows(comparison: Comparison, store: Store) -> list[Row]:
+def rows(demonstration: Demonstration, store: Store) -> list[Row]:
     """The recipe, its baselines, and the trivial predictor if a metric has one."""
     def by_seed(run: fl.Experiment, metric: str, stored_as: str = "") -> np.ndarray:
-        stored = [store[fingerprint(run)][str(seed)] for seed in seeds(comparison, store)]
+        stored = [store[fingerprint(run)][str(seed)] for seed in seeds(demonstration, store)]
         return METRICS[metric].scale * np.array([value(each, stored_as or metric) for each in stored])
 
-    runs = {f"`{comparison.recipe}`": comparison.experiment} | comparison.baselines
-    found = {label: Row(label, {metric: by_seed(run, metric) for metric in comparison.metrics}, run)
+    runs = {f"`{demonstration.name}`": demonstration.experiment} | demonstration.baselines
+    found = {label: Row(label, {metric: by_seed(run, metric) for metric in demonstration.metric_names}, run)
              for label, run in runs.items()}
     if UNTUNED in found:   # its one round only serves to evaluate it, so it has no costs
-        for cost in comparison.metrics[1:]:
+        for cost in demonstration.metric_names[1:]:
             del found[UNTUNED].values[cost]
-    for metric in comparison.metrics:
+    for metric in demonstration.metric_names:
         if trivial := METRICS[metric].trivial:
             label, stored_as = trivial
-            found.setdefault(label, Row(label, {})).values[metric] = by_seed(comparison.experiment, metric, stored_as)
+            values = by_seed(demonstration.experiment, metric, stored_as)
+            found.setdefault(label, Row(label, {})).values[metric] = values
     return list(found.values())

@@ -5,53 +5,59 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.events import Evaluated
+from fedlab_widgets.experiments.demonstrations import results
+from fedlab_widgets.experiments.demonstrations.book import demonstrations
+from fedlab_widgets.experiments.demonstrations.record import demonstrate, fingerprint
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
+from fedlab_widgets.runs.comparison.rule import Effect
+from fedlab_widgets.runs.report.run_metrics import describe
 from fedlab_widgets.studies.leaderboards.baselines import stored_results
 
 from ..regenerate.recipes import missing
 from .catalogue import PROBLEMS, ranked, training
 from .catalogue_figures import stale_figures
-from .comparisons import compare, comparisons
-from .measurements import SEEDS, fingerprint, load, measure, save
+from .measurements import SEEDS, load, measure, save
 from .scores import effect, rows
+from .verdicts import claim_verdict, results_text
 
 FIX = "run python -m tests.regenerate recipes"
 
 
 @pytest.mark.slow
 def test_every_recipe_has_a_different_baseline_on_the_same_task():
-    assert {each.recipe for each in comparisons()} == set(BOOK), "add it to tests/api/comparisons.py"
-    for each in comparisons():
-        assert len({*map(fingerprint, each.runs)}) == len(each.runs) > 1, each.recipe
-        assert len({type(run.task) for run in each.runs}) == 1, each.recipe
+    assert {each.name for each in demonstrations()} == set(BOOK), "add it to experiments/demonstrations/of_recipes.py"
+    for each in demonstrations():
+        assert len({*map(each.runs)}) == len(each.runs) > 1, each.name
+        assert len({type(run.task) for run in each.runs}) == 1, each.name
 
 
 @pytest.mark.slow
 def test_the_stored_runs_and_figures_have_the_current_settings():
     store = load()
-    assert not [run.name for run, _ in missing(comparisons(), store, SEEDS[:1])], FIX
-    assert set(store) == {fingerprint(run) for each in comparisons() for run in each.runs}, FIX
+    assert not [run.name for run, _ in missing(demonstrations(), store, SEEDS[:1])], FIX
+    assert set(store) == {fingerprint(run) for each in demonstrations() for run in each.runs}, FIX
     assert not stale_figures(), FIX
-    for each in comparisons():   # a missing epsilon would be shown as no privacy
-        assert "epsilon" not in each.metrics or "epsilon" in store[fingerprint(each.experiment)]["1"], each.recipe
+    assert results.FILE.read_text(encoding="utf-8") == results_text(), FIX
+    for each in demonstrations():   # a missing epsilon would be shown as no privacy
+        assert "epsilon" not in each.metric_names or "epsilon" in store[fingerprint(each.experiment)]["1"], each.name
 
 
 @pytest.mark.slow
 def test_a_recipe_that_is_on_a_leaderboard_gives_its_figure():
     store, boards = load(), stored_results()
-    shared = [each for each in comparisons() if training(each.experiment) in ranked()]
+    shared = [each for each in demonstrations() if training(each.experiment) in ranked()]
     assert len(shared) >= 5
     for each in shared:
         problem, name = ranked()[training(each.experiment)]
-        metric, values = each.metrics[0], boards[problem][name].final
+        metric, values = each.metric_names[0], boards[problem][name].final
         on_board = values.get("Sign flip") or values.get("Label skew") or values[metric]
-        assert store[fingerprint(each.experiment)]["1"][metric] == pytest.approx(on_board[0], abs=0.005), each.recipe
+        assert store[fingerprint(each.experiment)]["1"][metric] == pytest.approx(on_board[0], abs=0.005), each.name
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["ifca", "trimmed-mean"])
 def test_a_stored_result_can_be_measured_again(name):
-    run = next(each.experiment for each in comparisons() if each.recipe == name)
+    run = next(each.experiment for each in demonstrations() if each.name == name)
     found, stored = measure(run, 2), load()[fingerprint(run)]["2"]
     for metric in ("accuracy", "mean_client", "loss", "upload", "download"):
         assert found[metric] == pytest.approx(stored[metric], rel=0.015), f"{FIX} --only {name} --again"
@@ -68,30 +74,41 @@ def test_skipping_earlier_evaluations_changes_no_result(name):
 
 def test_only_new_runs_are_due_and_a_shared_baseline_only_once(tmp_path):
     baselines = {"FedAvg": {"method": fl.FedAvg()}}
-    both = [*compare("fedprox scaffold", baselines)]
+    both = demonstrate("fedprox scaffold", "A claim.", baselines)
     assert len(missing(both, {}, SEEDS)) == 9
     save({fingerprint(run): {"1": {"accuracy": 0.5}} for run in both[0].runs}, tmp_path / "store.json")
     store = load(tmp_path / "store.json")
     assert missing(both, store, (1,)) == [(fl.recipe("scaffold"), 1)]
-    assert len(missing([*compare("fedprox", baselines, changes={"local.lr": 0.2})], store, (1,))) == 2
+    assert len(missing(demonstrate("fedprox", "A claim.", baselines, setting={"local.lr": 0.2}), store, (1,))) == 2
 
 
 def test_a_verdict_allows_for_the_seeds_and_the_size_of_the_test_set():
-    (comparison,) = compare("fedprox", {"FedAvg": {"method": fl.FedAvg()}})
+    (demonstration,) = demonstrate("fedprox", "A claim.", {"FedAvg": {"method": fl.FedAvg()}})
 
     def verdict(*gains, samples=10_000):
-        store = {fingerprint(run): {} for run in comparison.runs}
+        store = {fingerprint(run): {} for run in demonstration.runs}
         for seed, gain in enumerate(gains, 1):
             baseline = {"accuracy": 0.5 + seed / 20, "majority": 0.1, "test_samples": samples}
-            store[fingerprint(comparison.baselines["FedAvg"])][str(seed)] = baseline
-            store[fingerprint(comparison.experiment)][str(seed)] = baseline | {"accuracy": baseline["accuracy"] + gain}
-        return effect(comparison, store, *rows(comparison, store)[:2]).verdict
+            store[fingerprint(demonstration.baselines["FedAvg"])][str(seed)] = baseline
+            own = baseline | {"accuracy": baseline["accuracy"] + gain}
+            store[fingerprint(demonstration.experiment)][str(seed)] = own
+        return effect(demonstration, store, *rows(demonstration, store)[:2]).verdict
 
     assert verdict(0.01, 0.011, 0.012) == verdict(0.02, 0.05, 0.08, 0.04, 0.06) == "better"
     assert verdict(-0.01, -0.011, -0.012) == "worse"
     assert verdict(0.001, 0.0, 0.001) == "equal"
     assert verdict(0.01, 0.011, 0.012, samples=200) == verdict(0.02, 0.05, 0.08) == "undecided"
     assert verdict(0.3) == verdict(-0.05, 0.0, 0.05) == "undecided"
+
+
+@pytest.mark.parametrize(("gain", "margin", "of_gain", "of_saving"), [
+    (0.03, 0.01, "Holds", "Holds"), (0.005, 0.01, "Does not show", "Holds"),
+    (-0.01, 0.005, "Does not show", "Holds"), (-0.05, 0.01, "Does not show", "Partly holds"),
+    (0.01, 0.03, "Inconclusive", "Inconclusive"), (0.3, float("nan"), "Inconclusive", "Inconclusive")])
+def test_a_claim_holds_only_if_the_interval_supports_it(gain, margin, of_gain, of_saving):
+    found = Effect(describe("accuracy"), 0.5, 0.5 + gain, margin)
+    claims = (demonstrate("fedprox", "A claim.", {}, is_saving=is_saving)[0] for is_saving in (False, True))
+    assert [claim_verdict(claim, found) for claim in claims] == [of_gain, of_saving]
 
 
 def test_every_group_is_listed_under_a_problem():

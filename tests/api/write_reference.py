@@ -1,4 +1,4 @@
-"""Write the method catalogue, the gallery's recipes and the list of public names, below each page's introduction.
+"""Write the method catalogue, the gallery's pages and the list of public names, below each page's introduction.
 
     python -m tests.regenerate reference
 """
@@ -14,6 +14,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import Part
 
 from .catalogue import CATALOGUE, GALLERY, method_catalogue, specialised_recipes
+from .paper_index import INDEX, paper_index
 
 DOCS = Path(__file__).resolve().parents[2] / "notebooks" / "docs"
 MARKER = "<!-- Generated from here on by tests/api/write_reference.py. -->"
@@ -59,7 +60,7 @@ def api_index() -> Iterator[str]:
         yield ", ".join(f"`fl.{name}`" for name in names)
 
 
-GENERATORS = {CATALOGUE: method_catalogue, GALLERY: specialised_recipes, "api.md": api_index}
+GENERATORS = {CATALOGUE: method_catalogue, GALLERY: specialised_recipes, INDEX: paper_index, "api.md": api_index}
 
 
 def page_text(page: str) -> str:

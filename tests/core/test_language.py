@@ -1,6 +1,7 @@
 """What is translated is still said, what is said on the lab's face is translated, and both have the same values."""
 
 import ast
+import json
 import re
 from pathlib import Path
 from string import Formatter
@@ -40,14 +41,16 @@ def in_python():
 
 
 def labels():
-    """The English labels of methods, parts, fields and their groups."""
+    """The English labels of methods, parts, fields and their groups, and of stored results."""
     def found(entry):
         if isinstance(entry, dict):
             return [label for inner in entry.values() for label in found(inner)]
         return entry[:1] if isinstance(entry, list) else [entry]
 
     parts = [part_label(cls) for shelf in fedlab_widgets.catalogue().values() for cls in shelf.values()]
-    return parts + [label for name in ("methods", "parts", "fields") for label in found(table(name))]
+    results = json.loads((ROOT / "experiments/demonstrations/results.json").read_text(encoding="utf-8"))
+    metrics = [label for result in results.values() for label, *_ in result["figures"]]
+    return parts + metrics + [label for name in ("methods", "parts", "fields") for label in found(table(name))]
 
 
 def values(sentence):

@@ -22,11 +22,10 @@ from fedlab_widgets.widgets.state.settings.main_controls import controls
 SEEDS = range(1, 6)
 # Scenarios that were revised after they had been run on other seeds.
 FRESH_SEEDS = {"backdoor": range(4, 9), "fedlc": range(17, 22)} | dict.fromkeys(("afl", "qffl", "term"), range(7, 12))
-FRESH_SEEDS |= dict.fromkeys(("ferret", "stable-rps", "private-gsd-adaptive"), range(11, 16))
+FRESH_SEEDS |= dict.fromkeys(("stable-rps", "private-gsd-adaptive"), range(11, 16))
 # Scenarios that say "usually": the effect varies so much that it needs ten seeds.
 ON_AVERAGE = {"feddf": range(11, 21)}
 CHANCE = 0.12   # no better than guessing one of ten digits, so no learning rate is better than another
-SIMILAR = 0.02   # two points of accuracy
 LEARNING_RATES = (0.01, 0.03, 0.1, 0.3, 1.0, 3.0)
 each_entry = pytest.mark.parametrize("entry", featured(), ids=lambda entry: entry.name)
 
@@ -130,7 +129,7 @@ def test_the_effect_holds_over_seeds(entry):
         print(f"{entry.name}: {column} {direction}, {effect.after:.3f} against {effect.before:.3f}, "
               f"a difference of {effect.low:.3f} to {effect.high:.3f}")
         if direction == "similar":
-            assert -SIMILAR <= effect.low <= effect.high <= SIMILAR
+            assert effect.is_close
         else:
             assert effect.direction == (1 if direction == "higher" else -1)
 
@@ -140,15 +139,7 @@ def test_fedprox_owes_its_gain_to_partial_work_as_its_sentence_says():
     run, _ = experiments_of(BOOK["fedprox"])
     without_term = run.changed(**{"local.correct": ()})
     effect = effect_of(run, without_term, "accuracy")
-    assert -SIMILAR <= effect.low <= effect.high <= SIMILAR
-
-
-@pytest.mark.release
-def test_ferret_trails_whole_updates_at_their_best_learning_rate():
-    run, baseline = (by_seed(experiment.changed(**{"local.lr": 0.1}), "loss", (0,))
-                     for experiment in experiments_of(BOOK["ferret"]))
-    print(f"ferret at 0.1: loss {run.round(3)} against {baseline.round(3)}")
-    assert (run > baseline + SIMILAR).all()
+    assert effect.is_close
 
 
 @pytest.mark.release

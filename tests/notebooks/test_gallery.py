@@ -9,6 +9,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.course.folder import notebooks
+from fedlab_widgets.experiments.demonstrations.papers import papers
 
 GALLERY = Path(__file__).parents[2] / "notebooks" / "gallery"
 INDEX = (GALLERY / "README.md").read_text(encoding="utf-8")
@@ -58,20 +59,11 @@ def test_saved_outputs_have_a_plot_and_no_warnings_or_paths(path):
     assert not re.findall(r"(?:^|[\s'\"(])/\w+/\S+", "\n".join(texts))
 
 
-def table_rows(first_heading):
-    """The cells of each row, from all tables of the index that begin with this column."""
-    tables = re.findall(rf"^\| {first_heading} \|.*\n.*\n((?:\|.*\n)+)", INDEX, re.M)
-    return [[cell.strip() for cell in line.strip("|").split("|")] for table in tables for line in table.splitlines()]
-
-
 def test_the_index_lists_every_notebook():
-    linked = {re.search(r"\(([\w/]+\.ipynb)\)", paper)[1] for paper, *_ in table_rows("Paper and claim")}
-    assert linked == {path.relative_to(GALLERY).as_posix() for path in notebooks(GALLERY)}
+    listed = {paper.notebook for paper in papers().values() if paper.notebook}
+    assert listed == {path.relative_to(GALLERY).as_posix() for path in notebooks(GALLERY)}
 
 
-def test_every_paper_has_a_result_and_a_verdict_that_the_index_defines():
-    assert [verdict for verdict, _ in table_rows("Verdict")] == VERDICTS
-    rows = table_rows("Paper and claim")
-    assert len(rows) == len(re.findall(r"^\|.*\.ipynb\)", INDEX, re.M)), "a table has other columns"
-    for paper, verdict, result in rows:
-        assert verdict in VERDICTS and result, paper
+def test_the_index_defines_every_verdict():
+    assert {paper.verdict for paper in papers().values() if paper.notebook} <= {*VERDICTS}
+    assert all(f"\n| {verdict} | " in INDEX for verdict in VERDICTS)

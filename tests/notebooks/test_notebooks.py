@@ -33,7 +33,7 @@ REPRESENTATIVES = [
     COURSE / "01_one_model.ipynb", COURSE / "11_who_is_treated_differently.ipynb", COURSE / "de/01_ein_modell.ipynb",
     Path(__file__).with_name("older") / "02_your_own_part.ipynb"]
 # They need a real model, and run only in `python -m tests.regenerate`.
-DOWNLOADS = {"requests", "search_by_language_model", "lora_in_less_memory"}
+DOWNLOADS = {"requests", "search_by_language_model", "lora_in_less_memory", "seeds_instead_of_weights"}
 OTHERS = [path for path in (*NOTEBOOKS, *OLDER) if path not in REPRESENTATIVES and path.stem not in SPECIAL | DOWNLOADS]
 STATIC = {"text/plain", "text/html", "text/markdown", "text/latex", "image/png", "image/jpeg", "image/svg+xml"}
 

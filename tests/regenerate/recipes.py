@@ -12,26 +12,29 @@ from concurrent.futures import ProcessPoolExecutor, as_completed
 from multiprocessing import get_context
 
 import fedlab_widgets as fl
+from fedlab_widgets.experiments.demonstrations import results
+from fedlab_widgets.experiments.demonstrations.book import demonstrations
+from fedlab_widgets.experiments.demonstrations.record import Demonstration, fingerprint
 from fedlab_widgets.experiments.recipes import BOOK
 
 from ..api.catalogue_figures import write_figures
-from ..api.comparisons import Comparison, comparisons
-from ..api.measurements import QUICK_SECONDS, QUICK_SEEDS, SEEDS, Store, fingerprint, load, measure, save
+from ..api.measurements import QUICK_SECONDS, QUICK_SEEDS, SEEDS, Store, load, measure, save
+from ..api.verdicts import results_text
 from ..api.write_reference import write_pages
 
 NAMES = list(BOOK)
 
 
-def missing(chosen: list[Comparison], store: Store, seeds: tuple[int, ...]) -> list[tuple[fl.Experiment, int]]:
+def missing(chosen: list[Demonstration], store: Store, seeds: tuple[int, ...]) -> list[tuple[fl.Experiment, int]]:
     """The experiments and seeds that are not stored, each once."""
     due = {(fingerprint(run), seed): (run, seed) for each in chosen for run in each.runs for seed in seeds
            if str(seed) not in store.get(fingerprint(run), {})}
     return list(due.values())
 
 
-def cost(comparison: Comparison, store: Store) -> float:
+def cost(demonstration: Demonstration, store: Store) -> float:
     """The CPU seconds of its slowest run with the first seed."""
-    return max(store[fingerprint(run)]["1"]["cpu_seconds"] for run in comparison.runs)
+    return max(store[fingerprint(run)]["1"]["cpu_seconds"] for run in demonstration.runs)
 
 
 def train(jobs: list[tuple[fl.Experiment, int]], store: Store, processes: int) -> None:
@@ -51,18 +54,22 @@ def train(jobs: list[tuple[fl.Experiment, int]], store: Store, processes: int) -
 
 
 def write(names: list[str], options: Namespace) -> None:
-    chosen = [each for each in comparisons() if each.recipe in names]
-    kept = {fingerprint(run) for each in comparisons() for run in each.runs}
+    chosen = [each for each in demonstrations() if each.name in names]
+    kept = {fingerprint(run) for each in demonstrations() for run in each.runs}
     if options.again:
         kept -= {fingerprint(run) for each in chosen for run in each.runs}
     store = {key: seeds for key, seeds in load().items() if key in kept}
     save(store)
     train(missing(chosen, store, SEEDS[:1]), store, options.processes)
-    if left := missing(comparisons(), store, SEEDS[:1]):
+    if left := missing(demonstrations(), store, SEEDS[:1]):
         sys.exit(f"The catalogue was not written, because {len(left)} runs are missing.")
-    cheap = [each for each in chosen if cost(each, store) <= options.max_seconds]
+    cheap = [each for each in chosen if not each.seeds and cost(each, store) <= options.max_seconds]
     train(missing(sorted(cheap, key=lambda each: cost(each, store)), store, SEEDS), store, options.processes)
     quick = [each for each in cheap if cost(each, store) <= QUICK_SECONDS]
     train(missing(quick, store, QUICK_SEEDS), store, options.processes)
+    for count in sorted({each.seeds for each in chosen}):
+        asking = [each for each in chosen if each.seeds == count]
+        train(missing(asking, store, tuple(range(1, count + 1))), store, options.processes)
+    results.FILE.write_text(results_text(), encoding="utf-8")
     write_pages()
     write_figures()

@@ -3,7 +3,6 @@
 Nets begin warmed up on a few rows: they stand for a trained model that is to be tuned.
 """
 
-from ...core.spec.scenario import Scenario
 from ...experiments.experiment import Evaluation
 from ...experiments.recipes.book import group
 from ...experiments.recipes.compositions import compose
@@ -66,12 +65,6 @@ enter(
     "Shu et al. (2025)", label="Ferret",
     differences=("Every block gets at least two directions, and directions are not drawn from one shared pool as in "
                  "the released code. There K counts the directions per block, and the server's learning rate is 10."),
-    scenario=Scenario(
-        "At this small learning rate, 4,096 coefficients lower the loss as much as whole updates do.", "Whole updates",
-        {"task": Austen(context=16, stride=200), "net": "fl.austen_transformer", "schedule": Lockstep(),
-         "partition": {"part": "fl.by_group", "clients": 6, "skew": 1.0}, "local": SGD(lr=0.03, steps=5, batch=16),
-         "rounds": 6, "aggregate.weights": "uniform"},
-        {"encode.count": 4096}, expect={"loss": "similar", "bytes_up": "lower"}, featured=False),
     **DIGITS, distribute=Relayed(), local=SGD(lr=0.1, steps=10, batch=32), encode=SeededProjection(count=256),
     aggregate=Mean(weights="uniform"),
 )

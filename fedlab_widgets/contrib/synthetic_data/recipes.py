@@ -20,8 +20,7 @@ enter(
     "private-gsd", "Generates differentially private synthetic data, available from run.synthetic().", GSD,
     label="Private-GSD",
     differences=("Silos send counts to a trusted server, where the paper has one curator. Numbers are binned, and "
-                 "crossover copies from rows of the best table, not from an archive of tables. The paper's "
-                 "first-order baselines are missing."),
+                 "crossover copies from rows of the best table, not from an archive of tables."),
     local=MarginalCounts(), privatise=RowNoise(), **SILOS,
 )
 enter(

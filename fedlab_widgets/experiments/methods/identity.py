@@ -14,6 +14,7 @@ from ..labels import EXAMPLES, table
 
 USUAL = Experiment()
 CHOSEN_SLOTS = ("fairness", "encode", "aggregate")  # those of a method that users also choose beside one
+BASELINE = "-baseline"  # run folders store this ending of a name
 
 
 class CoreMethod(NamedTuple):
@@ -51,6 +52,10 @@ def label_of_parts(e: Experiment) -> str:
         return ""
     method = core_method(e)
     return method.label if method.slots else ""
+
+
+def baseline_name(name: str) -> str:
+    return name[:51] + BASELINE  # a name has at most 60 characters
 
 
 @lru_cache(maxsize=64)

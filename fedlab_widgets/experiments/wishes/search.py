@@ -9,8 +9,10 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from ...core.language import language, translate_label
+from ...core.spec.bibliography import expand
 from ...core.spec.part import Part, catalogue
 from .. import labels
+from ..demonstrations.papers import papers
 from ..experiment import Evaluation, Experiment
 from ..paths import slot_path
 from ..recipes import BOOK
@@ -27,7 +29,7 @@ LABEL, EXACT, LABEL_BEGINS, NAMED, IN_LABEL, IN_NAMES, IN_TEXT = 1100, 1000, 600
 
 
 class Hit(NamedTuple):
-    """One result. `key` is "method/NAME", "SLOT/NAME" for a part, "view/NAME", a slot, or "SLOT.FIELD"."""
+    """One result. `key` is "method/NAME", "paper/NAME", "view/NAME", "SLOT/NAME", a slot, or "SLOT.FIELD"."""
 
     key: str
     label: str
@@ -123,7 +125,7 @@ def _index(_lexicon: Lexicon, _language: str) -> dict[str, _Entry]:
 
 
 def _entries() -> Iterator[tuple[str, _Entry]]:
-    """Plots, slots, parts and methods. A name of both a part and a method finds first what a request would set."""
+    """Plots, slots, parts, methods and papers. Of a part and a method of one name, what a request sets comes first."""
     for name, (label, description) in VIEWS.items():
         yield f"view/{name}", _Entry(label, "Plot", description)
     for slot in labels.table("fields")["experiment"]:
@@ -139,6 +141,9 @@ def _entries() -> Iterator[tuple[str, _Entry]]:
         yield f"method/{name}", _Entry(
             labels.method_label(name), "Method", f"{labels.method_description(name)} {recipe.paper}".strip(),
             labels.method_group_label(recipe.tag) if recipe.tag else "", 2)
+    for name, paper in papers().items():
+        if not paper.recipe:
+            yield f"paper/{name}", _Entry(name, "Paper", paper.claim, expand(paper.source), 4)
 
 
 def _add_fields(index: dict[str, _Entry]) -> None:
@@ -163,6 +168,7 @@ def _add_fields(index: dict[str, _Entry]) -> None:
 def _synonyms(index: dict[str, _Entry]) -> Iterator[tuple[str, list[str]]]:
     """(phrase, the keys that it finds, best first). The first mention of a phrase decides an entry's rank."""
     book = vocabulary()
+    yield from ((paper.name, [f"method/{paper.recipe}"]) for paper in papers().values() if paper.recipe)
     for phrases, keys in book["topics"].items():
         yield from ((phrase, keys.split()) for phrase in phrases.split())
     for concept, keys in book["finds"].items():

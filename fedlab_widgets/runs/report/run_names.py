@@ -16,7 +16,7 @@ from ...drawing.short_names import elided
 from ...experiments import labels
 from ...experiments.experiment import Experiment
 from ...experiments.labels.setting_texts import setting_text
-from ...experiments.methods.identity import label_of_parts
+from ...experiments.methods.identity import BASELINE, label_of_parts
 from .differences import Settings, differing_choices, hashable, other_is_given, recipe_settings, settings
 
 WIDTH = 40
@@ -111,7 +111,7 @@ def _rank(path: str) -> tuple[bool, int]:
 def method_name(run: Settings) -> str:
     """A run's recipe, or the user's name for it. A baseline is named after its run, whose method it may lack."""
     given, default = str(run.get("name", "run")), Experiment.model_fields["name"].default
-    name = given.removesuffix("-baseline")
+    name = given.removesuffix(BASELINE)
     if name in labels.EXAMPLES:
         return default
     if name != given:
@@ -123,7 +123,7 @@ def method_name(run: Settings) -> str:
 
 def method_name_of(e: Experiment) -> str:
     """The same for an experiment."""
-    return method_name(settings(json.loads(e.to_json())) if e.name.endswith("-baseline") else {"name": e.name})
+    return method_name(settings(json.loads(e.to_json())) if e.name.endswith(BASELINE) else {"name": e.name})
 
 
 def _part(path: str, name: Any) -> Any:

@@ -250,6 +250,11 @@ class Search(anywidget.AnyWidget):
         if slot == "view":
             self.reveal(name)
             return ""
+        if slot == "paper":
+            from ...experiments.demonstrations.papers import papers
+            from .paper_reply import paper_reply
+
+            return paper_reply(papers()[name])
         self._check_unlocked()
         if slot == "method":
             return self._set_method(name)
@@ -258,15 +263,19 @@ class Search(anywidget.AnyWidget):
         return self._set_part(catalogue(slot)[name])
 
     def _set_method(self, name: str) -> str:
+        from ...experiments.demonstrations.papers import paper_of
         from ...experiments.recipes import BOOK
+        from .paper_reply import notebook_line
 
         before, choices = self.settings.experiment, self.settings.choices
         self.settings.choose_method(name)
-        if self.settings.experiment.name != name:
+        is_waiting = self.settings.held_at("method") == name   # the lab offers ways out, and the demonstration
+        if self.settings.experiment.name != name and not (is_waiting and self.options):
             raise BadInput(self.settings.problem)
         self._before, self.undoable = (choices, None, None), self.settings.experiment != before
         return (f"<p><b>{escape(translate_label(labels.method_label(name)))}</b>: "
-                f"{escape(labels.method_description(name))}</p><p class=fl-search-note>{escape(BOOK[name].paper)}</p>")
+                f"{escape(labels.method_description(name))}</p>{notebook_line(paper_of(name))}"
+                f"<p class=fl-search-note>{escape(BOOK[name].paper)}</p>")
 
     def _set_supplied(self, slot: str, part: Part) -> str:
         before, choices = self.settings.experiment, self.settings.choices

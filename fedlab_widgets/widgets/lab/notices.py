@@ -9,9 +9,11 @@ import ipywidgets as w
 from ...core.events import Started, Warned
 from ...core.language import speaking, translate
 from ...runs.notices import Notices
+from ..state.demonstrating import stored_verdict
 from ..state.event_cursor import EventCursor
 from ..state.lab_state import LabState, Trouble
 from ..state.settings.menu_words import in_menu_words
+from ..state.settings.quick_starts import QuickStart
 from .board_feed import warnings
 
 
@@ -76,4 +78,14 @@ class ExamplePoint(w.HTML):
     def _follow(self, _: object) -> None:
         example = self._state.example
         with speaking(self._state.language):
-            self.value = f"<p>{escape(translate(example.point))}</p>" if example else ""
+            self.value = f"<p>{_point(example)}</p>" if example else ""
+
+
+def _point(example: QuickStart) -> str:
+    """As HTML: what to look at or what is claimed, and what was measured."""
+    point = escape(translate(example.point))
+    if example.is_claim:
+        point = f"<b>{escape(translate('Claim:'))}</b> {point}"
+    if verdict := stored_verdict(example):
+        point += f" <b>{escape(translate('Our result:'))}</b> {escape(verdict)}"
+    return point

@@ -50,7 +50,7 @@ class SetupNotice:
     def act(self, label: object) -> None:
         """Press a button. One that has gone since it was drawn does nothing."""
         if button := next((each for each in self._buttons if each.label == label), None):
-            self.tell("")
+            self.tell(button.note)
             button.action()
 
     def content(self, is_loaded: bool) -> dict[str, Any]:

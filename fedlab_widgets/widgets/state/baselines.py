@@ -9,6 +9,7 @@ from ...core.errors import BadInput
 from ...core.spec.sharing import on_setting
 from ...experiments.editing import replace
 from ...experiments.experiment import Experiment
+from ...experiments.methods.identity import baseline_name
 from ...experiments.methods.recipes import centralised_decay
 from ...experiments.methods.swap import separate
 from ...experiments.privacy_choice import without_dp_sgd
@@ -82,7 +83,7 @@ def baseline_of(e: Experiment, key: str) -> Experiment | None:
         changes = BASELINES[key].changes(e)
         if all(getattr(e, path, ...) == value for path, value in changes.items()):
             return None
-        return replace(e, changes | {"name": f"{BASELINES[key].recipe or e.name[:51]}-baseline"})
+        return replace(e, changes | {"name": baseline_name(BASELINES[key].recipe or e.name)})
     except BadInput:
         return None
 

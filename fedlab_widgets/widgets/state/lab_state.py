@@ -17,6 +17,7 @@ from ...core.language import language, speaking
 from ...core.machine import give_back
 from ...engine.build_world import pack_rows
 from ...experiments.experiment import Experiment
+from ...experiments.methods.identity import BASELINE
 from ...runs.quick_try import cut
 from ...runs.report.run_names import method_name_of
 from ...runs.run import Run
@@ -272,7 +273,7 @@ class LabState(traitlets.HasTraits):
                 self.settings.restore(entry.choices)
                 if not _differ(e, self.settings.experiment):
                     return
-            if e.name.endswith("-baseline"):  # that name is in no menu
+            if e.name.endswith(BASELINE):  # that name is in no menu
                 e = e.changed(name=method_name_of(e))
             self.settings.load(e)
 

@@ -8,20 +8,20 @@ from functools import partial
 from typing import NamedTuple
 
 from ...core.errors import BadInput
-from ...core.language import translate, translate_label
+from ...core.language import translate
 from ...experiments.experiment import Experiment
-from .actions import run_example
+from .demonstrating import costs, demonstrate, example_of
 from .lab_state import LabState
 from .phase import Phase
 from .settings.main_controls import controls
-from .settings.quick_starts import demonstration
 
 
 class Offer(NamedTuple):
-    """A button's label, and what it does."""
+    """A button's label, what it does, and what to say until that has taken effect."""
 
     label: str
     action: Callable[[], object]
+    note: str = ""
 
 
 def repeatable(state: LabState) -> dict[str, Experiment]:
@@ -38,27 +38,27 @@ def repeatable(state: LabState) -> dict[str, Experiment]:
 
 
 def scenario_offer(state: LabState, key: str = "") -> Offer | None:
-    """The offer to show where a menu's entry matters, by default the last choice: its scenario, or else its recipe."""
+    """The offer to show where a menu's entry matters, by default the last choice."""
     settings, e = state.settings, state.settings.experiment
     if not state.is_shown or settings.is_locked or settings.fixed:
         return None
-    from ...experiments.scenarios import scenario_of  # these import all parts and recipes
-    from .settings.featured import recipe_for, subject
+    from .settings.featured import subject  # these import all parts and recipes
     from .settings.menu_entries import entry_of
 
     shown = controls(e, None)
     shown["method"] = shown["method"]._replace(value=settings.held_at("method") or shown["method"].value)
     entry = entry_of(key, shown[key].value) if key else subject(shown, settings.last)
-    if entry and scenario_of(entry):
-        with suppress(BadInput):  # a user's scenario may be invalid, which the click reports
-            if demonstration(entry).experiment == e:
-                return None
-        action = partial(_replace_settings, state, lambda: run_example(state, demonstration(entry)))
-        return Offer(translate("Show me where this matters"), action)
-    if entry and (recipe := recipe_for(entry, e)):
-        action = partial(_replace_settings, state, partial(settings.load, recipe.experiment))
-        return Offer(translate("Open the recipe {name}", name=translate_label(recipe.label)), action)
-    return None
+    if entry is None:
+        return None
+    label, needs = translate("Show me where this matters"), []
+    with suppress(BadInput):  # a user's scenario may be invalid, which the click reports
+        example = example_of(entry)
+        if example is None or example.experiment == e and example == state.example:
+            return None
+        needs = costs(example)
+    if needs:
+        label = f"{label} ({', '.join(needs)})"
+    return Offer(label, partial(demonstrate, state, entry), translate("Preparing the demonstration…") * bool(needs))
 
 
 def change_offer(state: LabState) -> tuple[Offer | None, str]:
@@ -74,10 +74,3 @@ def change_offer(state: LabState) -> tuple[Offer | None, str]:
         if offer := scenario_offer(state, key):
             return offer, why_idle(key, controls(e, None)[key].value, e)
     return None, ""
-
-
-def _replace_settings(state: LabState, load: Callable[[], object]) -> None:
-    with state.changing():
-        before = state.settings.choices
-        load()
-        state.replaced = before

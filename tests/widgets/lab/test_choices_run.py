@@ -5,7 +5,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.scenarios import experiments_of, featured
-from fedlab_widgets.widgets.state import offers
+from fedlab_widgets.widgets.state import demonstrating
 from fedlab_widgets.widgets.state.settings import verdict
 from fedlab_widgets.widgets.state.settings.privacy_questions import DP_SGD
 
@@ -167,7 +167,7 @@ def test_one_click_trains_a_scenario_beside_its_baseline(screen):
 @pytest.mark.release
 def test_every_scenario_is_offered_when_its_entry_is_chosen(screen, monkeypatch):
     s, started = screen(), []
-    monkeypatch.setattr(offers, "run_example", lambda _, example: started.append(example.title))
+    monkeypatch.setattr(demonstrating, "run_example", lambda _, example: started.append(example.title))
     for key in ("method", "fairness", "aggregate", "encode", "privatise", "attack"):
         for value in s.lab.setup.featured[key][1:]:
             s.lab.form.show(fl.Experiment())
@@ -188,13 +188,6 @@ def test_a_users_invalid_scenario_is_reported_on_the_click(screen):
     before = s.set(aggregate="mine")
     s.send(op="act", label=s.notice["offer"])
     assert s.notice["kind"] == "error" and s.lab.experiment == before and len(s.lab._state.history.runs) == 0
-
-
-def test_an_entry_without_a_scenario_offers_its_recipe(screen):
-    s = screen(DIGITS)
-    before = s.set(aggregate="fools_gold")
-    s.send(op="act", label=s.notice["offer"])
-    assert s.lab.experiment == fl.recipe("foolsgold") and s.press("Undo") == before
 
 
 @pytest.mark.release

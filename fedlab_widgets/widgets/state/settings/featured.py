@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ....core.language import translate, translate_label
-from ....core.spec.part import Part, built_in_name, parts_in
+from ....core.spec.part import built_in_name
 from ....experiments.experiment import Experiment
 from ....experiments.labels import method_description, part_description, table
-from ....experiments.recipes import BOOK, Recipe
+from ....experiments.recipes import Recipe
 from ....experiments.scenarios import Entry, scenario_of
 from ...kit.field_texts import NOT_BY_HAND
 from .main_controls import Control
@@ -67,16 +67,3 @@ def subject(shown: dict[str, Control], last: str) -> Entry | None:
         return entry
     chosen = [entry for entry in entries.values() if entry]
     return next(filter(scenario_of, chosen), None) or next((entry for entry in chosen if not _is_featured(entry)), None)
-
-
-def recipe_for(entry: Entry, e: Experiment) -> Recipe | None:
-    """The recipe that shows an entry without a scenario, unless the experiment is that recipe already."""
-    recipe = entry if isinstance(entry, Recipe) else _recipe_with(entry)
-    return None if recipe is None or recipe.experiment == e else recipe
-
-
-def _recipe_with(cls: type[Part]) -> Recipe | None:
-    """Of the recipes with this part, the one with the fewest others."""
-    recipes = [entry for entry in BOOK.values() if cls in map(type, parts_in(entry.experiment))]
-    usual = {*map(type, parts_in(USUAL))}
-    return min(recipes, key=lambda entry: len({*map(type, parts_in(entry.experiment))} - usual), default=None)

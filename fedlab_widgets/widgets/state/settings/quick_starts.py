@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
 from ....experiments.experiment import Experiment
 from ....parts.aggregate.mean import Mean
@@ -21,8 +21,7 @@ from ....parts.task.benchmarks.points import Points
 from ....parts.task.benchmarks.shipped import Digits
 
 if TYPE_CHECKING:
-    from ....core.spec.scenario import Scenario
-    from ....experiments.scenarios import Entry
+    from ....experiments.demonstrations.results import Result
 
 
 @dataclass(frozen=True)
@@ -32,20 +31,14 @@ class QuickStart:
     baseline: str   # a key of `baselines.BASELINES`
     experiment: Experiment
     reference: Experiment | None = None   # a baseline with settings of its own; `baseline` is then its label
+    is_claim: bool = False   # whether `point` may be false
+    result: Result | None = None   # what was measured for these two experiments
 
     def describes(self, e: Experiment) -> bool:
-        """Whether `point` is still about an experiment. An example invites changes; a scenario states a result."""
+        """Whether `point` is still about an experiment. An example invites changes; a demonstration does not."""
         if self.reference is not None:
             return e == self.experiment
         return (e.name, e.task) == (self.experiment.name, self.experiment.task)
-
-
-def demonstration(entry: Entry) -> QuickStart:
-    """The scenario of a part or recipe as an example that the lab can run. Raises BadInput if it has none."""
-    from ....experiments.scenarios import experiments_of, scenario_of  # imports the recipes
-
-    runs, scenario = experiments_of(entry), cast("Scenario", scenario_of(entry))
-    return QuickStart(entry.name, scenario.look, scenario.baseline_label, *runs)
 
 
 STARTS = (

@@ -1,0 +1,1 @@
+"""Demonstrations: for each recipe a claim, a setting, a metric and its rivals, and what was measured."""

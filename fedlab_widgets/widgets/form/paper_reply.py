@@ -1,0 +1,36 @@
+"""What the search box says of a paper that has a notebook in the gallery."""
+
+from __future__ import annotations
+
+from html import escape
+from pathlib import Path
+
+from ...core.language import translate
+from ...core.spec.bibliography import expand
+from ...experiments.demonstrations.papers import Paper
+
+# Where the gallery is, from a notebook of the course, of a checkout, or beside a copy of the course.
+GALLERIES = ("gallery", "../gallery", "../../gallery", "notebooks/gallery", "fedlab-course/gallery")
+
+
+def paper_reply(paper: Paper) -> str:
+    """As HTML: the claim, the notebook's verdict and result, its link, and the reference."""
+    claim = f"<p><b>{escape(paper.name)}</b>: {escape(paper.claim)}</p>"
+    return f"{claim}{notebook_line(paper)}<p class=fl-search-note>{escape(expand(paper.source))}</p>"
+
+
+def notebook_line(paper: Paper | None) -> str:
+    """As HTML: the notebook's verdict, result and link; "" without a notebook."""
+    if paper is None or not paper.notebook:
+        return ""
+    return f"<p><b>{escape(paper.verdict)}.</b> {escape(paper.result)} {_link(paper.notebook)}</p>"
+
+
+def _link(notebook: str) -> str:
+    """Jupyter's address ends in the open notebook's path, so a link from the working folder leads to another."""
+    for path in (f"{folder}/{notebook}" for folder in GALLERIES):
+        if Path(path).is_file():
+            return f'<a href="{escape(path)}" target=_blank>{escape(translate("Open the notebook"))}</a>'
+    return escape(
+        translate("The command fedlab lab opens the course, which has gallery/{notebook}.", notebook=notebook)
+    )

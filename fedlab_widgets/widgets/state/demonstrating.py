@@ -1,0 +1,92 @@
+"""Trains a demonstration in the lab, and says what that takes and what was measured."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ...core.language import numerals, translate, translate_label
+from ...core.text import size, span
+from ...core.threads import aside
+from ...parts.task.benchmarks.downloadable import Downloadable
+from .actions import run_example
+from .lab_state import LabState
+from .settings.quick_starts import QuickStart
+
+if TYPE_CHECKING:
+    from ...experiments.scenarios import Entry
+
+QUICK_SECONDS = 30  # of training alone; with the lab's evaluations that is about a minute
+
+
+def example_of(entry: Entry) -> QuickStart | None:
+    """An entry's demonstration as an example that the lab can run. Raises BadInput for a user's invalid scenario."""
+    from ...experiments.demonstrations.book import demonstration_of  # these import all parts and recipes
+    from ...experiments.demonstrations.results import result_of
+
+    found = demonstration_of(entry)
+    if found is None:
+        return None
+    label, rival = found.strongest
+    return QuickStart(found.name, found.claim, label, found.experiment, rival, found.is_claim, result_of(found))
+
+
+def costs(example: QuickStart) -> list[str]:
+    """What the user should know before the click: a long wait, or a download."""
+    found = []
+    if example.result and example.result.seconds > QUICK_SECONDS:
+        found.append(translate("at least {time}", time=numerals(span(example.result.seconds))))
+    if task := _missing_dataset(example):
+        found.append(translate("downloads {size}", size=numerals(size(task.download_bytes))))
+    return found
+
+
+def demonstrate(state: LabState, entry: Entry) -> None:
+    """Replace the settings with an entry's demonstration, and train it after its rival."""
+    example = example_of(entry)
+    assert example is not None
+    if task := _missing_dataset(example):
+        aside(_download_and_run, state, example, task)
+    else:
+        _run(state, example)
+
+
+def stored_verdict(example: QuickStart) -> str:
+    """What was measured for a demonstration, in sentences; "" if nothing was."""
+    if example.result is None:
+        return ""
+    rival, n = translate(example.baseline), example.result.seeds
+    verdicts = {
+        "beats": translate("Over {n} seeds, it beats “{rival}”.", n=n, rival=rival),
+        "trails": translate("Over {n} seeds, it trails “{rival}”.", n=n, rival=rival),
+        "equals": translate("Over {n} seeds, it equals “{rival}”.", n=n, rival=rival),
+        "close": translate("Over {n} seeds, it is close to “{rival}”.", n=n, rival=rival),
+        "above": translate("Over {n} seeds, it is above “{rival}”.", n=n, rival=rival),
+        "below": translate("Over {n} seeds, it is below “{rival}”.", n=n, rival=rival),
+        "undecided": translate("Over {n} seeds, it is undecided against “{rival}”.", n=n, rival=rival),
+        "untested": translate("Only one seed was measured against “{rival}”.", rival=rival),
+    }
+    figures = [
+        translate("{metric}: {own} against {other}.", metric=translate_label(label), own=own, other=other)
+        for label, own, other in example.result.figures[:2]
+    ]
+    return " ".join([verdicts[example.result.verdict], *map(numerals, figures)])
+
+
+def _missing_dataset(example: QuickStart) -> Downloadable | None:
+    task = example.experiment.task
+    return task if isinstance(task, Downloadable) and not task.available else None
+
+
+def _download_and_run(state: LabState, example: QuickStart, task: Downloadable) -> None:
+    choices = state.settings.choices
+    with state.reporting():
+        task.download(progress=False)
+        if state.settings.choices is choices:  # otherwise the user has gone on to something else
+            _run(state, example)
+
+
+def _run(state: LabState, example: QuickStart) -> None:
+    with state.changing():
+        before = state.settings.choices
+        run_example(state, example)
+        state.replaced = before
