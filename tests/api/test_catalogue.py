@@ -27,7 +27,7 @@ FIX = "run python -m tests.regenerate recipes"
 def test_every_recipe_has_a_different_baseline_on_the_same_task():
     assert {each.name for each in demonstrations()} == set(BOOK), "add it to experiments/demonstrations/of_recipes.py"
     for each in demonstrations():
-        assert len({*map(each.runs)}) == len(each.runs) > 1, each.name
+        assert len({*map(fingerprint, each.runs)}) == len(each.runs) > 1, each.name
         assert len({type(run.task) for run in each.runs}) == 1, each.name
 
 
@@ -104,7 +104,8 @@ def test_a_verdict_allows_for_the_seeds_and_the_size_of_the_test_set():
 @pytest.mark.parametrize(("gain", "margin", "of_gain", "of_saving"), [
     (0.03, 0.01, "Holds", "Holds"), (0.005, 0.01, "Does not show", "Holds"),
     (-0.01, 0.005, "Does not show", "Holds"), (-0.05, 0.01, "Does not show", "Partly holds"),
-    (0.01, 0.03, "Inconclusive", "Inconclusive"), (0.3, float("nan"), "Inconclusive", "Inconclusive")])
+    (-0.03, 0.04, "Does not show", "Inconclusive"), (0.03, 0.04, "Inconclusive", "Holds"),
+    (0.005, 0.03, "Inconclusive", "Inconclusive"), (0.3, float("nan"), "Inconclusive", "Inconclusive")])
 def test_a_claim_holds_only_if_the_interval_supports_it(gain, margin, of_gain, of_saving):
     found = Effect(describe("accuracy"), 0.5, 0.5 + gain, margin)
     claims = (demonstrate("fedprox", "A claim.", {}, is_saving=is_saving)[0] for is_saving in (False, True))

@@ -21,7 +21,7 @@ def test_the_page_is_current(page):
 def test_every_result_names_its_recipes_and_how_it_was_measured():
     for result in read_results():
         assert result.recipes and set(result.recipes) <= set(BOOK), result.recipes
-        assert result.test or re.search(r"\btests/|`fedlab run", result.text), result.recipes
+        assert result.test or re.search(r"\btests/|`fedlab run|\.ipynb", result.text), result.recipes
 
 
 @pytest.mark.slow

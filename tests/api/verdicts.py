@@ -9,7 +9,7 @@ from fedlab_widgets.experiments.demonstrations import results
 from fedlab_widgets.experiments.demonstrations.book import demonstration_of
 from fedlab_widgets.experiments.demonstrations.record import Demonstration, fingerprint
 from fedlab_widgets.experiments.recipes import BOOK
-from fedlab_widgets.runs.comparison.rule import Effect
+from fedlab_widgets.runs.comparison.rule import CLOSE, Effect
 
 from .measurements import Store, load
 from .scores import METRICS, Row, effect, rows, seeds
@@ -41,13 +41,14 @@ def verdict(demonstration: Demonstration, found: Effect) -> str:
 
 def claim_verdict(demonstration: Demonstration, found: Effect) -> str:
     """Whether the claim holds, given the effect against the strongest rival."""
+    large = CLOSE * found.tolerance
     if found.verdict == "better":
         return "Holds"
-    if demonstration.is_saving and (found.verdict == "equal" or found.is_close):
+    if not demonstration.is_saving:
+        return "Does not show" if found.gain + found.margin <= large else "Inconclusive"
+    if found.gain - found.margin >= -large:
         return "Holds"
-    if demonstration.is_saving and found.verdict == "worse":
-        return "Partly holds"
-    return "Does not show" if found.verdict != "undecided" or found.is_close else "Inconclusive"
+    return "Partly holds" if found.verdict == "worse" else "Inconclusive"
 
 
 def against(demonstration: Demonstration, store: Store) -> list[str]:

@@ -32,6 +32,30 @@ def evaluated(every: int, **fields: Any) -> Evaluation:
     return Evaluation(every=every, readings=("fl.accuracy",), **fields)
 
 
+def anchor_sampling(name: str, lr: float) -> list[Demonstration]:
+    return paper(
+        name,
+        "When few clients participate, gradients of large batches make training converge faster.",
+        {
+            "SCAFFOLD": sgd(lr=0.03, steps=10, batch=64) | {"local.correct": "fl.control_variate"},
+            "FedAvg": sgd(lr=0.1, steps=10, batch=64),
+        },
+        WITH_BYTES,
+        setting={
+            "task": "fl.fashion_mnist",
+            "partition.clients": 100,
+            "net": MLP(hidden=(32,)),
+            "schedule.sampler.m": 20,
+            "local.batch": 64,
+            "rounds": 200,
+            "evaluate": evaluated(10),
+        },
+        own=rate(lr),
+        label="20 of 100 clients",
+        grids=BY_RATE,
+    )
+
+
 OPTIMISATION = [
     *paper(
         "fedfix",
@@ -57,27 +81,8 @@ OPTIMISATION = [
         label="50 clients, equal time",
         grids=BY_RATE,
     ),
-    *paper(
-        "fedamd-sequential",
-        "When few clients participate, gradients of large batches make training converge faster.",
-        {
-            "SCAFFOLD": sgd(lr=0.03, steps=10, batch=64) | {"local.correct": "fl.control_variate"},
-            "FedAvg": sgd(lr=0.1, steps=10, batch=64),
-        },
-        WITH_BYTES,
-        setting={
-            "task": "fl.fashion_mnist",
-            "partition.clients": 100,
-            "net": MLP(hidden=(32,)),
-            "schedule.sampler.m": 20,
-            "local.batch": 64,
-            "rounds": 200,
-            "evaluate": evaluated(10),
-        },
-        own=rate(0.03),
-        label="20 of 100 clients",
-        grids=BY_RATE,
-    ),
+    *anchor_sampling("fedamd", lr=0.01),
+    *anchor_sampling("fedamd-sequential", lr=0.03),
     *paper(
         "pcb-merging",
         "Models that were fine-tuned on different tasks merge better if each parameter comes from those that need it.",

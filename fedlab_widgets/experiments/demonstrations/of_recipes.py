@@ -34,8 +34,6 @@ SKEW = [
         AGAINST_SKEW,
         FEDAVG,
     ),
-    # 0.4 is FedAvg's best learning rate among 0.1, 0.2 and 0.4.
-    *demonstrate("fedamd", AGAINST_SKEW, {"FedAvg, lr 0.4": sgd(steps=10, lr=0.4), "FedAvg, lr 0.1": sgd(steps=10)}),
     *demonstrate("feddf-architectures", AGAINST_SKEW, {"FedAvg per architecture": PLAIN}),
     *demonstrate(
         "power-of-choice",

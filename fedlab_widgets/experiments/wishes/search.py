@@ -140,7 +140,8 @@ def _entries() -> Iterator[tuple[str, _Entry]]:
     for name, recipe in BOOK.items():
         yield f"method/{name}", _Entry(
             labels.method_label(name), "Method", f"{labels.method_description(name)} {recipe.paper}".strip(),
-            labels.method_group_label(recipe.tag) if recipe.tag else "", 2)
+            labels.method_group_label(recipe.tag) if recipe.tag else "",
+            0 if labels.method_label(name) in papers() else 2)   # a paper comes before the part of the same name
     for name, paper in papers().items():
         if not paper.recipe:
             yield f"paper/{name}", _Entry(name, "Paper", paper.claim, expand(paper.source), 4)

@@ -14,16 +14,17 @@ GALLERIES = ("gallery", "../gallery", "../../gallery", "notebooks/gallery", "fed
 
 
 def paper_reply(paper: Paper) -> str:
-    """As HTML: the claim, the notebook's verdict and result, its link, and the reference."""
-    claim = f"<p><b>{escape(paper.name)}</b>: {escape(paper.claim)}</p>"
-    return f"{claim}{notebook_line(paper)}<p class=fl-search-note>{escape(expand(paper.source))}</p>"
+    """As HTML: the paper's name, what its notebook found, and the reference."""
+    source = f"<p class=fl-search-note>{escape(expand(paper.source))}</p>"
+    return f"<p><b>{escape(paper.name)}</b></p>{notebook_line(paper)}{source}"
 
 
 def notebook_line(paper: Paper | None) -> str:
-    """As HTML: the notebook's verdict, result and link; "" without a notebook."""
+    """As HTML: the notebook's claim, verdict, result and link; "" without a notebook."""
     if paper is None or not paper.notebook:
         return ""
-    return f"<p><b>{escape(paper.verdict)}.</b> {escape(paper.result)} {_link(paper.notebook)}</p>"
+    claim = f"{translate('Claim:')} {paper.claim}"
+    return f"<p>{escape(claim)} <b>{escape(paper.verdict)}.</b> {escape(paper.result)} {_link(paper.notebook)}</p>"
 
 
 def _link(notebook: str) -> str:

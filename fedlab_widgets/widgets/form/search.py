@@ -268,6 +268,7 @@ class Search(anywidget.AnyWidget):
         from .paper_reply import notebook_line
 
         before, choices = self.settings.experiment, self.settings.choices
+        self.settings.last = "method"   # which the lab offers to demonstrate
         self.settings.choose_method(name)
         is_waiting = self.settings.held_at("method") == name   # the lab offers ways out, and the demonstration
         if self.settings.experiment.name != name and not (is_waiting and self.options):

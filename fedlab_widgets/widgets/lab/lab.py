@@ -374,7 +374,7 @@ class Lab(w.VBox):
 
     def _rows(self, question: str) -> list[w.Widget]:
         head = w.HBox([self.setup] if self._is_lesson else [self.setup, self.examples]).add_class("fedlab-head")
-        rows = [head, self._tools, self._problem, self._backbone, self.screen, self._warned]
+        rows = [head, self._tools, self._problem, self._backbone, self._point, self.screen, self._warned]
         if question:
             rows.insert(0, w.HTML(f"<p class=fedlab-question>{escape(question)}</p>"))
         if "partition" in (self._own_views or ()):
@@ -388,7 +388,7 @@ class Lab(w.VBox):
     def _arrange(self, _: object = None) -> None:
         upload, side = self.form.upload, self._views.side  # the upload takes the place of the board and All settings
         first = upload or (self.drawer if self.opened else None)
-        self.screen.children = (*filter(None, [first]), self._centre, self._point, *self._views.panels)
+        self.screen.children = (*filter(None, [first]), self._centre, *self._views.panels)
         _set_class(self.screen, "fl-uploading", upload is not None)
         _set_class(self.screen, "fl-has-side", side is not None)
         for panel in self._views.panels:
@@ -404,6 +404,7 @@ class Lab(w.VBox):
         self.setup.observe(self._toggle_more, "expanded")
         self.board.observe(self._list_method_state, "views")
         state.observe(self._follow_state, "changes")
+        state.observe(self._uncover_demonstration, "example")
         state.observe(self._announce, ["experiment", "run", "round", "client"])
 
     def _announce(self, change: Any) -> None:
@@ -411,6 +412,11 @@ class Lab(w.VBox):
         if change.name != "run" or change.new is not None:
             with self._state.reporting():
                 announce(self, change.name, change.old, change.new)
+
+    def _uncover_demonstration(self, change: Any) -> None:
+        """The search box that led to it lies over the plots."""
+        if change.new and change.new.reference is not None:
+            self.setup.expanded = False
 
     def _follow_state(self, _: object = None) -> None:
         self.examples.disabled = self._state.settings.is_locked

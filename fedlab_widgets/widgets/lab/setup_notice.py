@@ -71,7 +71,8 @@ class SetupNotice:
                 text, buttons = self._with_warning(text, buttons)
                 kind = "note" if text else ""
         # A method that does not fit these settings can still be seen on its own.
-        is_blocked = kind == "error" or kind == "conflict" and more["key"] != "method" or lab.branching.obstacle
+        is_other_conflict = kind == "conflict" and "method" not in (more["key"], self._settings.last)
+        is_blocked = kind == "error" or is_other_conflict or lab.branching.obstacle
         offer = scenario_offer(lab) if is_loaded and self._makes_offers and not is_blocked else None
         self._buttons = [*buttons, *filter(None, [offer])]
         return {

@@ -6,7 +6,9 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
+from ...core.language import translate_label
 from ...experiments.experiment import Experiment
+from ...experiments.labels import method_label
 from ...runs.quick_try import cut
 from .baselines import BASELINES, baseline_of
 from .phase import Phase
@@ -83,7 +85,9 @@ def run_example(state: LabState, example: QuickStart) -> None:
         state.example, e = example, state.settings.experiment
         if example.baseline:
             baseline = (example.baseline, example.reference) if example.reference else _baseline(e, example.baseline)
-            state.trainer.start(e, state.settings.choices, baseline)
+            # A claim is about a method, whatever else was tuned.
+            name = translate_label(method_label(e.name)) if example.is_claim else ""
+            state.trainer.start(e, state.settings.choices, baseline, name=name)
 
 
 def train_live(state: LabState) -> None:

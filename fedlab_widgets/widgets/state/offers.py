@@ -40,7 +40,8 @@ def repeatable(state: LabState) -> dict[str, Experiment]:
 def scenario_offer(state: LabState, key: str = "") -> Offer | None:
     """The offer to show where a menu's entry matters, by default the last choice."""
     settings, e = state.settings, state.settings.experiment
-    if not state.is_shown or settings.is_locked or settings.fixed:
+    is_demonstration = state.example and state.example.reference is not None and not settings.held_at("method")
+    if not state.is_shown or settings.is_locked or settings.fixed or is_demonstration:
         return None
     from .settings.featured import subject  # these import all parts and recipes
     from .settings.menu_entries import entry_of
@@ -53,7 +54,7 @@ def scenario_offer(state: LabState, key: str = "") -> Offer | None:
     label, needs = translate("Show me where this matters"), []
     with suppress(BadInput):  # a user's scenario may be invalid, which the click reports
         example = example_of(entry)
-        if example is None or example.experiment == e and example == state.example:
+        if example is None:
             return None
         needs = costs(example)
     if needs:

@@ -53,14 +53,19 @@ class Trainer:
         return self._queued is not None
 
     def start(
-        self, e: Experiment, choices: Choices, baseline: tuple[str, Experiment] | None = None, paused: bool = False
+        self,
+        e: Experiment,
+        choices: Choices,
+        baseline: tuple[str, Experiment] | None = None,
+        paused: bool = False,
+        name: str = "",
     ) -> None:
-        """Start a run, after a labelled baseline unless that has been trained."""
+        """Start a run, after a labelled baseline unless that has been trained. By default its changes name it."""
 
         def launch(reference: RunEntry | None) -> None:
             runner = Runner(self._seconds() / e.rounds)
             runner.start(e, self.folder(e), paused=paused, numbered=True, **self.options.where(e))
-            self._enter(self.history.add(runner, choices, baseline=reference))
+            self._enter(self.history.add(runner, choices, name, baseline=reference))
 
         trained = baseline and self.history.finished(cut(baseline[1]))
         if baseline is None or trained:

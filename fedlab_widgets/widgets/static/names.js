@@ -23,7 +23,7 @@ function fitInto(lab) {
   const MOMENT = 3000, STATUS_BAR = 28;   // after Start there is no limit: a run's pictures may come late
   let until = Date.now() + MOMENT;
   const fit = () => {
-    const wanted = [...lab.querySelectorAll(".fedlab-screen :is(.flb, .fl-side, .fedlab-point)")];
+    const wanted = [...lab.querySelectorAll(".fedlab-screen :is(.flb, .fl-side)")];
     const { top } = lab.getBoundingClientRect(), end = Math.max(...wanted.map((node) => node.getBoundingClientRect().bottom));
     if (Date.now() > until || top < 0 || top > innerHeight || !(end > innerHeight - STATUS_BAR)) return;
     until = 0;

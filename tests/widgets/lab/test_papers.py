@@ -36,8 +36,12 @@ def test_one_click_trains_a_paper_beside_its_rival_with_the_claim_and_the_result
     s.send(op="act", label=offer_for(s, "RFFL"))
     run = asyncio.run(s.lab.wait(120))
     assert [run.experiment, s.lab._state.selected_run.baseline.experiment] == wanted.runs
+    assert s.lab._state.selected_run.name == "RFFL"
     _, own, rival = result_of(wanted).figures[0]
     assert all(text in s.lab._point.value for text in (wanted.claim, own, rival)) and not s.notice["offer"]
+    s.lab.wish_line.submit("private bandits")  # which waits, since it does not fit these settings
+    s.lab.setup.draw()
+    assert s.notice["offer"]
 
 
 @pytest.mark.release
