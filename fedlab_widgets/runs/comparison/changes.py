@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from ...core.errors import BadInput
 from ...core.spec.data_fields import shown
 from ...core.spec.part import Part
+from ...core.spec.sharing import replaces_setting, shared_fields
 from ...experiments.automatic import automatic_changes
 from ...experiments.editing import METHOD, replace
 from ...experiments.experiment import Experiment
@@ -138,11 +139,18 @@ def _of_slots(before: Experiment, after: Experiment, first: Separated, second: S
             )
             corrections = old_parts.get("correct", ()), new_parts.get("correct", ())
             yield from _of_value("local.correct", *corrections, type(new.local))
-            yield from _of_optimisers(old.local, new.local)
+            for change in _of_optimisers(old.local, new.local):
+                if all(_takes_from_setting(part, change.field) for part in own):
+                    yield change
         elif slot == "partition":  # pooling belongs to the method
             yield from _of_value(slot, old.partition, new.partition)
         elif slot != "name":
             yield from _of_value(slot, getattr(before, slot), getattr(after, slot))
+
+
+def _takes_from_setting(part: Part | None, field: str) -> bool:
+    """False if a method's local training has a value of its own instead, so that the setting's is only a default."""
+    return part is None or not replaces_setting(part) or field == "local" or field in shared_fields(part)
 
 
 def _of_optimisers(before: Any, after: Any) -> Iterator[Change]:

@@ -77,6 +77,13 @@ def test_a_featured_choice_of_the_other_menus_is_one_change(screen, key):
     test_a_featured_choice_is_one_change_in_its_menus_words(screen, key)
 
 
+def test_a_method_with_its_own_optimiser_is_not_given_the_default_rate():
+    ranks = fl.recipe("frl").changed(**{"local.lr": 0.7})
+    weights = ranks.changed(method=fl.FedAvg()).changed(**{"local.lr": 0.3})
+    text = "; ".join(choice.text for choice in worded_choices(weights, ranks))
+    assert "0.7" in text and "0.1" not in text
+
+
 def test_the_centralised_baseline_is_one_change_and_its_decay_is_mentioned():
     found = relation(baseline_of(USUAL, "centralised"), USUAL)
     assert found.keys == ("method",) and found.cause
@@ -215,6 +222,6 @@ def test_a_defence_without_an_attacker_leads_to_its_standard_setting(screen):
     s.start()
     assert s.lab.board.controls["idle"] == about != "" == s.lab.setup.state["about"]
     launched = []
-    s.lab._state.trainer.start = lambda e, *_: launched.append(e)
+    s.lab._state.trainer.start = lambda e, *_, **__: launched.append(e)
     ask(s.lab, "offer")
     assert launched[0].aggregate == fl.Median() and launched[0].attack is not None
