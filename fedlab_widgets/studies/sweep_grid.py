@@ -28,9 +28,8 @@ from ..compat.sweep_stored import earlier_row, specs_below, with_earlier_default
 from ..core.data.headline import Headline
 from ..core.errors import BadInput
 from ..core.events import Event
-from ..core.imports import PACKAGE
 from ..core.spec.data_fields import shown
-from ..core.spec.part import Part, Spec, parts_in, registered
+from ..core.spec.part import Part, Spec, registered
 from ..core.spec.problem import problems_of
 from ..core.text import listed
 from ..core.types import Stop, never
@@ -393,8 +392,9 @@ def by_name(path: str, values: Any, e: Experiment, argument: str = "axes",
         names = [row_name(e, value, hide=False) if path == METHOD else _name_of(value, hide=False) for value in values]
         for i, (name, value) in enumerate(zip(names, values, strict=True), 1):
             safe = row_name(e, value) if path == METHOD else _name_of(shown_at(e, path, value))
-            if names.count(name) > 1 and _is_built_in(value):   # one part or method with other arguments
-                name = safe = repr(value)
+            namesakes = [other for other, its in zip(values, names, strict=True) if its == name]
+            if len(namesakes) > 1 and name == safe and not isinstance(value, UserObject):
+                name = safe = _with_arguments(name, value, namesakes)
             stored = (Path(at).name for at, *_ in os.walk(Path(out).expanduser())) if out else ()
             found[name if name == safe or slug(name) in stored else f"{safe} ({i})"] = value
         if len(found) < len(values):
@@ -408,10 +408,13 @@ def by_name(path: str, values: Any, e: Experiment, argument: str = "axes",
     return found
 
 
-def _is_built_in(value: Any) -> bool:
-    """Whether it is a part or method whose arguments can be shown. Those of a user's class may hold data."""
-    specs = (value, *parts_in(value)) if isinstance(value, Spec) else ()
-    return bool(specs) and all(type(spec).__module__.startswith(f"{PACKAGE}.") for spec in specs)
+def _with_arguments(name: str, value: Any, namesakes: list[Any]) -> str:
+    """A part's or method's name with the numbers and words in which it differs from others of that name."""
+    if not all(isinstance(each, Spec) for each in namesakes):
+        return name
+    differing = [(field, shown(own, type(value), field)) for field, own in value
+                 if type(own) in (int, float, str, bool) and any(dict(each).get(field) != own for each in namesakes)]
+    return " ".join([name, *(f"{field}={own}" for field, own in differing)])
 
 
 def _name_of(value: Any, hide: bool = True) -> str:

@@ -318,5 +318,5 @@ def test_a_summary_still_exports_itself_and_names_the_best_rows(tmp_path):
 def test_values_that_differ_only_in_an_argument_are_named_with_it():
     axes = {"method": [fl.FedAvg(), fl.FedProx(mu=0.5), fl.FedProx(mu=0.05)],
             "encode": [fl.TopK(), fl.TopK(fraction=0.5)]}
-    assert Grid.of(BASE, axes).axes == {"method": ("FedAvg", "FedProx(mu=0.5)", "FedProx(mu=0.05)"),
-                                        "encode": tuple(map(repr, axes["encode"]))}
+    assert Grid.of(BASE, axes).axes == {"method": ("FedAvg", "FedProx mu=0.5", "FedProx mu=0.05"),
+                                        "encode": ("top k fraction=0.1", "top k fraction=0.5")}

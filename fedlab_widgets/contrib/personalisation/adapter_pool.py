@@ -35,7 +35,7 @@ class AdapterPool(Net):
     the highest cosine similarity to its features [F], the input of the frozen model's last layer. They are mixed by a
     softmax of 10 times the similarity, through which the keys are trained too. Only adapters and keys are trained and
     transmitted. Initially every adapter reproduces the frozen model, and the keys are cluster centres of the warm-start
-    samples.
+    samples. Without a warm start they come from the clients' samples, which no epsilon covers.
 
     The hidden layers are the linear ones that `Lora` would adapt, and all convolutions. The last layer is the linear
     one that is called last. A language model keeps its output layer, and each position selects its own adapters.
@@ -65,6 +65,12 @@ class AdapterPool(Net):
     @property
     def public_rows(self) -> int:
         return self.of.public_rows
+
+    @property
+    def _fitted_to_clients(self) -> str:
+        if self.public_rows:
+            return ""
+        return f"the adapters' initial keys, which are cluster centres of up to {READ:,} of the clients' samples"
 
     @property
     def frozen_base(self) -> Net:

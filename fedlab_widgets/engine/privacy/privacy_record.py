@@ -192,6 +192,8 @@ def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
         yield _public(steps["item catalogue"])
     if is_supplied(e.task) and (count := e.net.public_rows + e.local.common_rows):
         yield _public(f"up to {count:,} training samples, which are set aside and used without noise")
+    nets: list[Any] = [part for _, part in paths_in(e) if part.slot == "net"]
+    yield from (_public(net._fitted_to_clients) for net in nets if net._fitted_to_clients)
     given = [f"{path}.{name}" for path, part in paths_in(e) if part.slot not in ("task", "partition", "evaluate")
              for name, field in type(part).model_fields.items()
              if not field.repr and isinstance(shown(getattr(part, name), type(part), name), Shape)]

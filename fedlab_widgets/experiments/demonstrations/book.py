@@ -6,6 +6,7 @@ from functools import lru_cache
 
 from ...core.spec.auto import as_written
 from ...core.spec.part import Part, parts_in
+from ...core.spec.scenario import Scenario
 from ..experiment import Experiment
 from ..recipes import BOOK, Recipe
 from ..scenarios import Entry, experiments_of, scenario_of
@@ -31,8 +32,8 @@ def demonstration_of(entry: Entry) -> Demonstration | None:
         >>> demonstration_of(BOOK["flag"]).strongest[0]
         'Multi-Krum'
     """
-    if scenario_of(entry):
-        return _of_scenario(entry)
+    if scenario := scenario_of(entry):
+        return _of_scenario(entry, scenario)
     if isinstance(entry, Recipe):
         return next(iter(_of_recipe(entry)), None)
     return _borrowed(entry)
@@ -43,14 +44,13 @@ def _of_recipe(recipe: Recipe) -> list[Demonstration]:
     listed = [
         each for each in (*OF_PAPERS, *OF_RECIPES) if each.name == recipe.name and each.start is recipe.experiment
     ]
-    return [_of_scenario(recipe), *listed] if scenario_of(recipe) else listed
+    scenario = scenario_of(recipe)
+    return [_of_scenario(recipe, scenario), *listed] if scenario else listed
 
 
 @lru_cache(maxsize=128)  # the lab asks whenever it draws
-def _of_scenario(entry: Entry) -> Demonstration:
+def _of_scenario(entry: Entry, scenario: Scenario) -> Demonstration:
     run, baseline = experiments_of(entry)
-    scenario = scenario_of(entry)
-    assert scenario is not None
     metrics = [name for name in scenario.expect if name != UPLOAD] or ["accuracy"]
     if UPLOAD in scenario.expect:
         metrics.append("upload")

@@ -11,7 +11,7 @@ from ...parts.net.logistic import Logistic
 from ...parts.net.mlp import MLP
 from ...parts.net.warm_start import WarmStart
 from ..experiment import Evaluation
-from ..recipes import BOOK
+from ..recipes.book import BUILT_IN
 from .record import Demonstration, demonstrate
 from .rivals import ALONE, FULLY_TUNED, GAP, NO_PRIVACY, PLAIN, PRETRAINED, UNTRAINED, WITH_BYTES, as_rival, sgd
 
@@ -130,7 +130,7 @@ PERSONALISATION = [
         "fedins",
         "If the samples of one client differ in appearance, a pool of adapters beats FedAvg on the whole model.",
         {
-            "Whole model": rate(0.03, {"net": BOOK["fedins"].experiment.net.of}),
+            "Whole model": rate(0.03, {"net": BUILT_IN["fedins"].experiment.net.of}),
             "One adapter": rate(1.0, {"net.entries": 1, "net.chosen": 1}),
         },
         WITH_BYTES,
@@ -197,7 +197,9 @@ ROBUSTNESS = [
         "Without a server, passing on each other's histories stops Sybils that FoolsGold misses.",
         {
             "FoolsGold": {"aggregate.pass_on": False},
-            "Gossip": {"aggregate": {"part": "fl.gossip", "topology": BOOK["sybilwall"].experiment.aggregate.topology}},
+            "Gossip": {
+                "aggregate": {"part": "fl.gossip", "topology": BUILT_IN["sybilwall"].experiment.aggregate.topology}
+            },
         },
         "attack_score accuracy",
     ),
@@ -360,8 +362,8 @@ FAIRNESS = [
     ),
 ]
 
-ROUTED = BOOK["mhr"].experiment.net
-SCALED = BOOK["scalearn"].experiment.net
+ROUTED = BUILT_IN["mhr"].experiment.net
+SCALED = BUILT_IN["scalearn"].experiment.net
 
 ADAPTERS = [
     *paper(

@@ -3,7 +3,7 @@
 from ...core.spec.auto import as_written
 from ...parts.local.sgd import SGD
 from ...parts.net.mlp import MLP
-from ..recipes import BOOK
+from ..recipes.book import BUILT_IN
 from ..standard_settings import SETTINGS
 from .record import demonstrate
 from .rivals import ALONE, FULLY_TUNED, GAP, NO_PRIVACY, PLAIN, PRETRAINED, UNTRAINED, WITH_BYTES, as_rival, sgd
@@ -137,7 +137,7 @@ ATTACKS = [
     ),
     *demonstrate("foolsgold", ROBUST, {"Mean": PLAIN}, "attack_score accuracy"),
     *demonstrate("frl-reputation", ROBUST, {"FRL": {"aggregate": {"part": "fl.mean", "weights": "uniform"}}}),
-    *demonstrate("fedbuff-trimmed-mean", ROBUST, {"Mean": {"aggregate": BOOK["fedbuff"].experiment.aggregate}}),
+    *demonstrate("fedbuff-trimmed-mean", ROBUST, {"Mean": {"aggregate": BUILT_IN["fedbuff"].experiment.aggregate}}),
     *demonstrate("fedkseed-trimmed-mean", ROBUST, {"Mean": {"aggregate": "fl.mean"}}),
     *demonstrate(
         "alie inner-product min-max min-sum mimic boosting free-rider", HARMFUL, {"No attack": {"attack": None}}
@@ -214,7 +214,7 @@ FAIRNESS = [
     *demonstrate(
         "pid-iid pid-synthetic",
         BY_PARTITION,
-        {"Clients by group": {"partition": BOOK["pid-sex-skew"].experiment.partition}},
+        {"Clients by group": {"partition": BUILT_IN["pid-sex-skew"].experiment.partition}},
         f"unique {GAP}",
     ),
     *demonstrate("pid-sex-skew pid-synthetic-skew", BY_PARTITION, IID_CLIENTS, f"redundant {GAP}"),
@@ -268,7 +268,7 @@ OTHER_MODELS = [
     *demonstrate(
         "boosted-trees",
         TOGETHER,
-        ONE_CLIENT | {"FedAvg with an MLP": as_written(BOOK["fedavg"].experiment)},
+        ONE_CLIENT | {"FedAvg with an MLP": as_written(BUILT_IN["fedavg"].experiment)},
         WITH_BYTES,
     ),
     *demonstrate(

@@ -13,7 +13,7 @@ from typing import Any
 from ..editing import METHOD, Changes
 from ..experiment import Experiment
 from ..methods.identity import baseline_name
-from ..recipes import BOOK
+from ..recipes.book import BUILT_IN
 
 
 @dataclass(frozen=True, eq=False)
@@ -82,7 +82,7 @@ def demonstrate(
     names: str, claim: str, rivals: Mapping[str, Changes], *args: Any, **fields: Any
 ) -> list[Demonstration]:
     """The same demonstration for each of some recipes, whose names are separated by spaces."""
-    return [Demonstration(name, BOOK[name].experiment, claim, rivals, *args, **fields) for name in names.split()]
+    return [Demonstration(name, BUILT_IN[name].experiment, claim, rivals, *args, **fields) for name in names.split()]
 
 
 @cache

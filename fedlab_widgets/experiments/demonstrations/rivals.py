@@ -5,7 +5,7 @@ from typing import Any
 from ...core.spec.auto import as_written
 from ...parts.local.sgd import SGD
 from ..methods.named import FedAvg, LocalOnly
-from ..recipes import BOOK
+from ..recipes.book import BUILT_IN
 
 Changes = dict[str, Any]
 Rivals = dict[str, Changes]
@@ -35,4 +35,4 @@ def sgd(**settings: Any) -> Changes:
 
 def as_rival(name: str) -> Rivals:
     """Another recipe as it stands, under its label."""
-    return {BOOK[name].label: as_written(BOOK[name].experiment)}
+    return {BUILT_IN[name].label: as_written(BUILT_IN[name].experiment)}

@@ -61,6 +61,7 @@ class Recipe:
 
 SAME = "None known."   # the `differences` of a recipe that follows its paper
 BOOK: dict[str, Recipe] = {}
+BUILT_IN: dict[str, Recipe] = {}   # they stay here when a user's recipe takes the name
 _CONTENTS = tomllib.loads(Path(__file__).with_name("contents.toml").read_text(encoding="utf-8"))
 PLACES = {name: place for place, name in enumerate(_CONTENTS["order"])}
 GROUPS: dict[str, str] = _CONTENTS["groups"]   # of the menu, in its order, and when to use each
@@ -85,7 +86,7 @@ def named(method: type[Algorithm], problem: str = "") -> dict[str, Any]:
 def enter_built_in(*args: Any, **kwargs: Any) -> Recipe:
     """Like `enter`, but write out the citations, and give the recipe its place whichever file is imported first."""
     entry = enter(*args, **kwargs)
-    BOOK[entry.name] = replace(entry, paper=expand(entry.source))
+    BOOK[entry.name] = BUILT_IN[entry.name] = replace(entry, paper=expand(entry.source))
     for name in sorted(BOOK, key=lambda name: PLACES.get(name, len(PLACES))):
         BOOK[name] = BOOK.pop(name)
     return BOOK[entry.name]

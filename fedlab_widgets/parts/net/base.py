@@ -79,6 +79,11 @@ class Net(Part):
         return 0
 
     @property
+    def _fitted_to_clients(self) -> str:
+        """What `warm` computes from the clients' samples, if anything. No noise protects it."""
+        return ""
+
+    @property
     def frozen_base(self) -> Net | None:
         """Return the model inside this one whose weights are never trained, if there is one."""
         return None

@@ -76,3 +76,12 @@ def test_a_pool_begins_as_its_model_keeps_samples_apart_and_trains(name, tmp_pat
     assert not torch.allclose(together, main_output(model(x[:6])))
     scales = [weight for key, weight in trained.named_parameters() if "scales." in key]
     assert len(scales) == places and all((scale != 1).any() for scale in scales)
+
+
+def test_a_guarantee_says_when_the_keys_come_from_the_clients_samples():
+    def caveats(of):
+        e = fl.Experiment(task=fl.Digits(), net=fl.AdapterPool(of=of), local=fl.SGD().private())
+        return [caveat.text for guarantee in fl.privacy_guarantees(e) for caveat in guarantee.caveats]
+
+    (text,) = caveats(nn.Sequential(nn.Flatten(), nn.Linear(64, 10)))
+    assert "keys" in text and not caveats(fl.WarmStart())
