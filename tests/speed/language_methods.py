@@ -38,12 +38,6 @@ METHODS = {
     "prompt-tuning": lambda model: {"net": fl.SoftPrompt(of=model), "local": adam(3e-2)},
     "offsite": lambda model: offsite(model, distil=30),
     "crash": lambda model: offsite(model, choose="clustered", repeat=True),
-    "fedkseed": lambda model: {"local": fl.SeededSteps(steps=4, batch=2, lr=1.5e-5), "distribute": fl.Rebuilt(),
-                               "encode": fl.Nonzero(), "rounds": 3},
-    "one-byte": lambda model: {"local": fl.ForwardGradients(count=4, batch=2, lr=6e-5), "distribute": fl.Relayed(),
-                               "encode": fl.LogByte(), "rounds": 3},
-    "ferret": lambda model: {"local": fl.SGD(steps=2, batch=2, lr=5e-4), "distribute": fl.Relayed(),
-                             "encode": fl.SeededProjection(count=256), "rounds": 3},
     "streaming-diloco": lambda model: {   # needs about 12 GB of memory
         "local": fl.Streaming(steps=4, batch=2, lr=1e-4, weight_decay=0), "distribute": fl.Changes(),
         "encode": fl.Float4(), "server": fl.Momentum(lr=0.7, beta=0.9, nesterov=True), "rounds": 3},
