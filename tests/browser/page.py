@@ -121,7 +121,7 @@ class Page:
         notebook."""
         for event, handler in self._heard.items():
             self.page.remove_listener(event, handler)
-        return self.page.evaluate("""async () => {
+        return self._awaited("""async () => {
             if (!window.jupyterapp || document.querySelector('.jp-Dialog')) return false;
             const { commands, shell } = window.jupyterapp;
             if (!shell.widgets('main')[Symbol.iterator]) return false;   // JupyterLab 3
@@ -130,6 +130,10 @@ class Page:
             if (document.body.dataset.jpThemeLight !== 'true')
                 await commands.execute('apputils:change-theme', { theme: 'JupyterLab Light' });
             shell.expandLeft(); return true; }""")
+
+    def _awaited(self, function: str, argument=None):
+        """The result of an asynchronous function. Chromium may collect a promise that nothing in the page holds."""
+        return self.page.evaluate(f"argument => window.awaited = ({function})(argument)", argument)
 
     def command(self, name: str, **arguments) -> None:
         """A command of JupyterLab, waited for."""
@@ -141,7 +145,7 @@ class Page:
 
     def replace(self, code: str) -> None:
         """Make this the notebook's only cell, and run it to its end."""
-        errors = self.page.evaluate("""async code => { const { commands, shell } = window.jupyterapp;
+        errors = self._awaited("""async code => { const { commands, shell } = window.jupyterapp;
             const { cells, sharedModel } = shell.currentWidget.content.model;
             if (cells.length > 1) sharedModel.deleteCellRange(1, cells.length);
             cells.get(0).sharedModel.setSource(code);
@@ -151,7 +155,7 @@ class Page:
 
     def cell(self, code: str) -> None:
         """Write a cell beneath the others and run it."""
-        self.page.evaluate("""async code => { const { commands, shell } = window.jupyterapp;
+        self._awaited("""async code => { const { commands, shell } = window.jupyterapp;
             const notebook = shell.currentWidget.content;
             notebook.activeCellIndex = notebook.widgets.length - 1;
             await commands.execute('notebook:insert-cell-below');
@@ -160,7 +164,7 @@ class Page:
 
     def outputs_of(self, code: str) -> list[dict]:
         """Run a new cell beneath the active one, and return its outputs once it has ended."""
-        return self.page.evaluate("""async code => { const { commands, shell } = window.jupyterapp;
+        return self._awaited("""async code => { const { commands, shell } = window.jupyterapp;
             await commands.execute('notebook:insert-cell-below');
             const cell = shell.currentWidget.content.activeCell;
             cell.model.sharedModel.setSource(code);
@@ -172,7 +176,7 @@ class Page:
 
     def kernel(self, code: str) -> str:
         """Run code in the notebook's kernel, as another cell would; what it printed. Raises what it raised."""
-        return self.page.evaluate(RUN, code)
+        return self._awaited(RUN, code)
 
     def until_in_kernel(self, condition: str, seconds: float = 120) -> None:
         """Wait until a Python expression is true in the kernel, which is free to hear the page between two looks."""
@@ -183,7 +187,7 @@ class Page:
 
     def settle(self) -> None:
         """Wait until a change of the theme or of the window's size has taken effect."""
-        self.page.evaluate(SETTLED)
+        self._awaited(SETTLED)
 
     def restart_kernel(self) -> None:
         self.page.evaluate("() => window.jupyterapp.shell.currentWidget.sessionContext.session.kernel.restart()")
