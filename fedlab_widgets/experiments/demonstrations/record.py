@@ -65,6 +65,11 @@ class Demonstration:
         return self.metrics.split()
 
     @property
+    def axis(self) -> str:
+        """What the lab plots the runs over. Runs that report their simulated time differ in the length of a round."""
+        return "time" if "time" in self.metric_names else "rounds"
+
+    @property
     def strongest(self) -> tuple[str, Experiment]:
         """The rival that the lab trains, with its label."""
         return next(iter(self.baselines.items()))

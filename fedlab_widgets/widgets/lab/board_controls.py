@@ -120,6 +120,7 @@ class BoardControls:
                 "restore": translate("Restore the earlier settings and runs") if can_restore else "",
                 "offer": offer.label if offer else "",
                 "idle": idle,
+                "axis": state.example.axis if state.example else "rounds",
                 "problem": state.trouble.text or (conflict.reason if conflict else ""),
             }
 

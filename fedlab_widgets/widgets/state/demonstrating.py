@@ -27,7 +27,9 @@ def example_of(entry: Entry) -> QuickStart | None:
     if found is None:
         return None
     label, rival = found.strongest
-    return QuickStart(found.name, found.claim, label, found.experiment, rival, found.is_claim, result_of(found))
+    return QuickStart(
+        found.name, found.claim, label, found.experiment, rival, found.is_claim, result_of(found), found.axis
+    )
 
 
 def costs(example: QuickStart) -> list[str]:

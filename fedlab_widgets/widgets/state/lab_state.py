@@ -288,6 +288,8 @@ class LabState(traitlets.HasTraits):
                 return self.selected_curves.code()
             if entry and (self.branching.offered or entry.branch_rounds and not self.is_edited):
                 code = self.branching.code(entry)
+            elif self.example and self.example.reference and self.example.describes(e):
+                code = self.example.code()
             else:
                 code = as_python(e if _differ(e, self.settings.experiment) else self.settings.experiment)
             if run and (names := outdated_names(e, self.settings.given_task)):

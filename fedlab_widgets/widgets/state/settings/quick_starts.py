@@ -33,12 +33,22 @@ class QuickStart:
     reference: Experiment | None = None   # a baseline with settings of its own; `baseline` is then its label
     is_claim: bool = False   # whether `point` may be false
     result: Result | None = None   # what was measured for these two experiments
+    axis: str = "rounds"   # the horizontal axis on which they are fairly compared
 
     def describes(self, e: Experiment) -> bool:
         """Whether `point` is still about an experiment. An example invites changes; a demonstration does not."""
         if self.reference is not None:
             return e == self.experiment
         return (e.name, e.task) == (self.experiment.name, self.experiment.task)
+
+    def code(self) -> str:
+        """A cell that trains a demonstration and its reference, and compares them."""
+        from ....experiments.python_code import as_python, expression, on_one_line, one_namespace
+
+        with one_namespace():
+            lines = [as_python(self.experiment), on_one_line(f"# {self.baseline}"),
+                     f"baseline = {expression(self.reference)}", "fl.difference(fl.run(baseline), run)", ""]
+        return "\n".join(lines)
 
 
 STARTS = (

@@ -118,6 +118,7 @@ function makeFoot(model, env) {
     const at = env.cut === null ? last : env.round;
     slider.draw(at, last, rounds);
     buttons.draw();
+    axis.value = env.axis;
     axis.hidden = !env.expanded && env.axis === "rounds";
     look.ariaPressed = String(env.inside);
     const left = known(say.left) && LIVE.includes(say.state) ? translate("about {time} left", { time: span(say.left) }) : "";
@@ -137,7 +138,7 @@ function makeFoot(model, env) {
 function render({ model, el }) {
   sentences = model.get("sentences") || {};
   const st = makeStore(), root = tag("section", { class: "flb", "aria-label": translate("Live results") });
-  const env = { axis: "rounds", expanded: "", view: viewOf(st, "rounds"), colours: null, at: null, who: -1,
+  const env = { axis: "rounds", askedAxis: "rounds", expanded: "", view: viewOf(st, "rounds"), colours: null, at: null, who: -1,
     only: null, round: null, cut: null, inside: false, covered: () => Boolean(root.closest(".fl-has-side")),   // cut: the row of the slider's round
     controls: () => model.get("controls") ?? {},
     toggleInside: () => { model.set("inside", !env.inside); model.save_changes(); schedule(); },
@@ -185,6 +186,8 @@ function render({ model, el }) {
     frame = 0;
     readBox();
     vary.read();
+    const asked = env.controls().axis ?? "rounds";   // by a demonstration; the user's choice lasts until that changes
+    if (asked !== env.askedAxis) Object.assign(env, { axis: asked, askedAxis: asked, at: null });
     env.view = viewOf(staged, env.axis, model.get("all_runs"));
     const cut = env.round === null ? -1 : env.view.now.round.findLastIndex((round) => round <= env.round);
     const isLab = !env.only || env.only.has("foot");   // a single view does not open the round picture with its lab
