@@ -13,8 +13,8 @@ from fedlab_widgets.experiments.recipes import BOOK
 from ..manual.bibliography import linked
 from .catalogue import SPECIALISED, setting, table
 from .measurements import Store, load
-from .scores import METRICS, effect, rows, seeds
-from .verdicts import against, claim_verdict, figures
+from .scores import METRICS, rows, seeds
+from .verdicts import against, figures, result
 
 INDEX = "../gallery/README.md"  # relative to the manual
 FIRST_OF_OTHER_FIELDS = "Clients with different data"
@@ -38,12 +38,13 @@ def row(paper: Paper, store: Store) -> dict[str, str]:
         results.append(paper.result)
     if paper.recipe:
         demonstration = demonstration_of(BOOK[paper.recipe])
-        own, rival, *_ = rows(demonstration, store)
         claim = claim or demonstration.claim
-        verdict = verdict or claim_verdict(demonstration, effect(demonstration, store, own, rival))
+        verdict = verdict or result(demonstration, store).of_claim
         page = "recipes.md" if paper.recipe in SPECIALISED else "../docs/methods.md"
         places.append(f"Lab: [`{paper.recipe}`]({page}#{paper.recipe})")
-        results.append("In the lab: " * bool(paper.notebook) + measured(demonstration, store))
+        # A claim that only partly holds needs to show what the method does beat.
+        text = measured(demonstration, store, with_trivial=verdict == "Partly holds" and not paper.notebook)
+        results.append(f"In the lab's own setting: {text}" if paper.notebook else f"{text} {paper.result}".strip())
     source = paper.source and f"<br>{linked(paper.source, '../docs/reference/bibliography.md')}"
     return {
         "Paper": f"**{paper.name}**{source}",
@@ -54,12 +55,12 @@ def row(paper: Paper, store: Store) -> dict[str, str]:
     }
 
 
-def measured(demonstration: Demonstration, store: Store) -> str:
+def measured(demonstration: Demonstration, store: Store, with_trivial: bool) -> str:
     (own, rival, *_), metric = rows(demonstration, store), demonstration.metric_names[0]
     count = len(seeds(demonstration, store))
     sentences = [
         f"{setting(demonstration)}, {count} seed{'s' * (count > 1)}",
-        f"{METRICS[metric].label}: {own.text(metric)}; {'; '.join(against(demonstration, store))}",
+        f"{METRICS[metric].label}: {own.text(metric)}; {'; '.join(against(demonstration, store, with_trivial))}",
         *(f"{label}: {first} against {second}" for label, first, second in figures(demonstration, own, rival)[1:]),
     ]
     return ". ".join(sentences) + "."

@@ -7,6 +7,7 @@ import math
 
 from fedlab_widgets.experiments.demonstrations import results
 from fedlab_widgets.experiments.demonstrations.book import demonstration_of
+from fedlab_widgets.experiments.demonstrations.papers import paper_of
 from fedlab_widgets.experiments.demonstrations.record import Demonstration, fingerprint
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.runs.comparison.rule import CLOSE, Effect
@@ -51,14 +52,20 @@ def claim_verdict(demonstration: Demonstration, found: Effect) -> str:
     return "Partly holds" if found.verdict == "worse" else "Inconclusive"
 
 
-def against(demonstration: Demonstration, store: Store) -> list[str]:
-    """The verdict against each rival, with its figure. A trivial predictor is named only if it is not beaten."""
+def decides_a_paper(demonstration: Demonstration) -> bool:
+    """Whether it tests a paper that has no notebook."""
+    paper = paper_of(demonstration.name)
+    return paper is not None and not paper.notebook
+
+
+def against(demonstration: Demonstration, store: Store, with_trivial: bool = False) -> list[str]:
+    """The verdict against each rival, with its figure. A trivial predictor that is beaten is usually left out."""
     (own, *others), metric = rows(demonstration, store), demonstration.metric_names[0]
     effects = [(other, effect(demonstration, store, own, other)) for other in others if metric in other.values]
     return [
         f"{WORDS[verdict(demonstration, found)]} *{other.label}* ({other.text(metric)})"
         for other, found in effects
-        if other.experiment or found.verdict != "better"
+        if with_trivial or other.experiment or found.verdict != "better"
     ]
 
 
@@ -72,9 +79,11 @@ def figures(demonstration: Demonstration, own: Row, rival: Row) -> list[tuple[st
 def result(demonstration: Demonstration, store: Store) -> results.Result:
     own, rival, *_ = rows(demonstration, store)
     seconds = sum(store[fingerprint(row.experiment)]["1"]["cpu_seconds"] for row in (own, rival))
+    found = effect(demonstration, store, own, rival)
     return results.Result(
         len(seeds(demonstration, store)),
-        verdict(demonstration, effect(demonstration, store, own, rival)),
+        verdict(demonstration, found),
+        claim_verdict(demonstration, found) if decides_a_paper(demonstration) else "",
         figures(demonstration, own, rival),
         round(seconds),
     )

@@ -50,7 +50,9 @@ def labels():
     parts = [part_label(cls) for shelf in fedlab_widgets.catalogue().values() for cls in shelf.values()]
     results = json.loads((ROOT / "experiments/demonstrations/results.json").read_text(encoding="utf-8"))
     metrics = [label for result in results.values() for label, *_ in result["figures"]]
-    return parts + metrics + [label for name in ("methods", "parts", "fields") for label in found(table(name))]
+    verdicts = [result["of_claim"] for result in results.values()]
+    others = [label for name in ("methods", "parts", "fields") for label in found(table(name))]
+    return parts + metrics + verdicts + others
 
 
 def values(sentence):

@@ -38,7 +38,7 @@ def test_all_68_papers_have_a_recipe_or_a_notebook():
     for paper in papers().values():
         assert paper.source in ("", *works()) and paper.recipe in ("", *BOOK), paper.name
         assert (GALLERY / paper.notebook).is_file() if paper.notebook else paper.recipe, paper.name
-        assert {bool(paper.claim), bool(paper.verdict), bool(paper.result)} == {bool(paper.notebook)}, paper.name
+        assert bool(paper.claim) == bool(paper.verdict) == bool(paper.notebook) <= bool(paper.result), paper.name
 
 
 @pytest.mark.slow
@@ -48,6 +48,8 @@ def test_a_papers_name_is_found_first_and_its_title_finds_it():
         assert search(paper.name)[0].key == key
         if paper.source:
             assert key in [hit.key for hit in search(works()[paper.source].title)], paper.name
+            assert key in [hit.key for hit in search(paper.source, 2)], paper.name
+    assert search("Hamman and Dutta")[0].key == "method/pid-masked"
 
 
 @pytest.mark.slow

@@ -208,3 +208,11 @@ def test_a_dozen_default_runs_stay_under_3_mb(train, tmp_path):
     path = train(fl.Experiment(), seeds=12, workers=1).save_page(tmp_path / "a.html")
     assert sum("fl-vector" in message for message in content(path)["messages"]) == 12   # once for all criteria
     assert len(content(path)["runs"]) == 12 and path.stat().st_size < 3_000_000
+
+
+@pytest.mark.parametrize("rounds, controls", [(2, {"axis": "time"}), (4, {})])
+def test_runs_of_equal_simulated_time_are_plotted_over_it(tmp_path, rounds, controls):
+    ticks = fl.recipe("fedfix").changed(rounds=4)
+    experiments = {"ticks": ticks, "waiting": ticks.changed(method=fl.FedAvg(), rounds=rounds)}
+    runs = [fl.run(e, tmp_path / name, progress=False) for name, e in experiments.items()]
+    assert content(fl.compare(runs).save_page(tmp_path / "page.html"))["traits"]["controls"] == controls

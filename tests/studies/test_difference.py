@@ -360,3 +360,14 @@ def test_bad_arguments_are_named(plain, train):
             fl.difference(plain, after)
     with pytest.raises(fl.BadInput, match=r"^metric "):
         fl.difference(plain, plain, metric="acuracy")
+
+
+def test_runs_of_equal_simulated_time_are_compared_at_equal_times(tmp_path):
+    ticks = fl.recipe("fedfix").changed(rounds=8, **{"evaluate.every": 1})
+    waiting = ticks.changed(method=fl.FedAvg(), rounds=4)
+    runs = [fl.run(e, tmp_path / str(e.rounds), progress=False) for e in (waiting, ticks)]
+    before, after = map(Record.of, runs)
+    assert [Pair(before, after, round).rounds for round in (4, 5, 8, None)] == [(2, 4), (2, 5), (4, 8), (4, 8)]
+    assert Pair(after, before, 3).rounds == (6, 3)
+    shorter = Record.of(fl.run(ticks.changed(rounds=4), tmp_path / "shorter", progress=False))
+    assert Pair(before, shorter, 3).rounds == (3, 3)

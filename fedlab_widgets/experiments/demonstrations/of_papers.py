@@ -28,10 +28,6 @@ def rate(lr: float, changes: dict[str, Any] | None = None) -> dict[str, Any]:
     return (changes or {}) | {"local.lr": lr}
 
 
-def evaluated(every: int, **fields: Any) -> Evaluation:
-    return Evaluation(every=every, readings=("fl.accuracy",), **fields)
-
-
 def anchor_sampling(name: str, lr: float) -> list[Demonstration]:
     return paper(
         name,
@@ -48,7 +44,7 @@ def anchor_sampling(name: str, lr: float) -> list[Demonstration]:
             "schedule.sampler.m": 20,
             "local.batch": 64,
             "rounds": 200,
-            "evaluate": evaluated(10),
+            "evaluate": Evaluation(every=10),
         },
         own=rate(lr),
         label="20 of 100 clients",
@@ -75,7 +71,7 @@ OPTIMISATION = [
             "net": Logistic(),
             "local": SGD(steps=10, batch=64),
             "rounds": 40,
-            "evaluate": evaluated(2),
+            "evaluate": Evaluation(every=2),
         },
         own=rate(0.1),
         label="50 clients, equal time",
@@ -93,7 +89,7 @@ OPTIMISATION = [
             "net": WarmStart(of=MLP(hidden=(128, 128)), rows=300, steps=100),
             "local": Adam(lr=0.001, steps=100, batch=64),
             "rounds": 1,
-            "evaluate": evaluated(1),
+            "evaluate": Evaluation(every=1),
         },
         own={"server.lr": 0.7},
         label="four tasks, merged once",
@@ -112,7 +108,7 @@ PERSONALISATION = [
             "partition": {"part": "fl.dirichlet", "clients": 40, "alpha": 0.5, "min_rows": 40},
             "net": MLP(hidden=(32,)),
             "local.batch": 100,
-            "evaluate": evaluated(5, validation=0.67),
+            "evaluate": Evaluation(every=5, validation=0.67),
         },
         own=rate(0.03),
         label="40 clients of about 500 samples",
@@ -140,7 +136,7 @@ PERSONALISATION = [
     *paper(
         "fedd2s",
         "Distillation that gradually leaves out the deep layers gives better personalised models.",
-        {"Fine-tuned FedAvg": rate(0.1, PLAIN | {"personalise": "fl.fine_tune"}), "Local only": rate(0.3, ALONE)},
+        {"Local only": rate(0.3, ALONE), "Fine-tuned FedAvg": rate(0.1, PLAIN | {"personalise": "fl.fine_tune"})},
         "mean_client",
         own=rate(0.3),
         grids=BY_RATE,
@@ -156,7 +152,7 @@ FAULTY_WORKERS = {
     "server": "fl.momentum",
     "attack": {"part": "fl.uniform_noise", "liars": 0.2},
     "rounds": 150,
-    "evaluate": evaluated(5),
+    "evaluate": Evaluation(every=5),
 }
 # No attack applies to both rankings and weights, so each method faces one of its own.
 WEIGHTS_UNDER_ATTACK = sgd(epochs=2, batch=16) | {"attack": {"part": "fl.min_sum", "liars": 0.2}}
@@ -183,7 +179,7 @@ ROBUSTNESS = [
         },
         WITH_BYTES,
         own=rate(0.3, {"attack": {"part": "fl.reverse_ranks", "liars": 0.2}}),
-        label="4 of 20 clients malicious",
+        label="4 of 20 clients malicious, with an attack for each method",
         grids=BY_RATE,
     ),
     *paper(

@@ -169,7 +169,9 @@ def _add_fields(index: dict[str, _Entry]) -> None:
 def _synonyms(index: dict[str, _Entry]) -> Iterator[tuple[str, list[str]]]:
     """(phrase, the keys that it finds, best first). The first mention of a phrase decides an entry's rank."""
     book = vocabulary()
-    yield from ((paper.name, [f"method/{paper.recipe}"]) for paper in papers().values() if paper.recipe)
+    for paper in papers().values():
+        key, authors = f"method/{paper.recipe}" if paper.recipe else f"paper/{paper.name}", paper.source.split(" (")[0]
+        yield from ((phrase, [key]) for phrase in (paper.name, paper.source, authors) if phrase)
     for phrases, keys in book["topics"].items():
         yield from ((phrase, keys.split()) for phrase in phrases.split())
     for concept, keys in book["finds"].items():

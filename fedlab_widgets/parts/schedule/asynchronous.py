@@ -90,7 +90,7 @@ class Asynchronous(Schedule):
         """Describe the clients' speeds and weights for the methods text."""
         tail = (f", except for a fraction {self.slow:g} of stragglers that took {self.slow_factor:g} times as "
                 "long") if self.slow else ""
-        more = ", weighted by inverse reporting frequency" if self.weights == "unbiased" else ""
+        more = ", each scaled by the inverse of its client's reporting frequency" if self.weights == "unbiased" else ""
         more += f", discounted by (1 + s)^-{self.staleness:g} at staleness s" if self.staleness else ""
         return (f"{more}; all clients trained continuously, the fastest taking {100 * self.spread:g}% less time than "
                 f"the slowest{tail}")

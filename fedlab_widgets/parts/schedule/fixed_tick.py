@@ -70,5 +70,5 @@ class FixedTick(Asynchronous):
     def phrase(self):
         return (
             f"the server collected the updates that had arrived, at intervals of {self.every:g} times the training "
-            f"time of the slowest non-straggler{self.phrase_of_speeds()}"
+            f"time of the slowest non-straggler (FedFix, Fraboni et al., 2023){self.phrase_of_speeds()}"
         )

@@ -36,7 +36,7 @@ from .changes_as_code import changed_settings
 from .constant import likeness_to_constant
 from .difference import Difference, printed_metrics
 from .influence import paired_error
-from .pair import Pair
+from .pair import Pair, share_a_duration
 from .record import Record
 from .rule import Effect, over_seeds, quantile, with_agreement, with_least_error
 from .sampling_error import OF_GROUPS, is_fraction
@@ -147,6 +147,8 @@ class Contrast:
         """What qualifies the verdicts on the printed `effects`."""
         if any(pair.is_cut_short for pair in pairs):
             yield translate("A run has not finished, so both are compared in the last round that they share.")
+        if share_a_duration(self._before, self._after):
+            yield translate("Both runs took the same simulated time, in rounds of different lengths.")
         if any(pair.has_selected_model for pair in pairs):
             yield translate("With early stopping, the model that was best on the validation samples is compared.")
             yield translate("Costs cover all rounds that were trained.")

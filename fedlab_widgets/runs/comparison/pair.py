@@ -25,13 +25,23 @@ ON_GAP_SAMPLES = (*GAPS, *OF_GROUPS, HELD_OUT_BALANCED)
 ROUNDING = 1e-4  # the relative difference up to which two runs' losses are those of the same model
 
 
+def share_a_duration(before: Record, after: Record) -> bool:
+    """Whether two runs took the same simulated time for different numbers of rounds, which are then not comparable."""
+    if not all(record.finished and record.times for record in (before, after)):
+        return False
+    rounds = max(before.times), max(after.times)
+    times = before.times[rounds[0]], after.times[rounds[1]]
+    return math.isclose(*times, rel_tol=0.05) and not math.isclose(*rounds, rel_tol=0.1)
+
+
 class Pair:
-    """Two runs with their reported models if both have finished, and otherwise at equal rounds.
+    """Two runs with their reported models if both have finished, and otherwise at equal rounds or times.
 
     Args:
         before: The reference.
         after: The run that is judged.
-        round: Compare them in the last round up to this one that both have evaluated.
+        round: Compare them in the last round up to this one that both have evaluated. If they `share_a_duration`,
+            compare `after` in this round with `before` at the same simulated time.
     """
 
     def __init__(self, before: Record, after: Record, round: int | None = None) -> None:
@@ -41,6 +51,10 @@ class Pair:
         self.has_selected_model = self._at_ends and bool(before.selected_round or after.selected_round)
         if self._at_ends:
             self.rounds = before.reported_round, after.reported_round
+        elif round is not None and share_a_duration(before, after):
+            own = max((number for number in after.evaluations if number <= round), default=0)
+            now = after.times.get(own, 0.0) * (1 + ROUNDING)
+            self.rounds = max((n for n in before.evaluations if before.times.get(n, 0.0) <= now), default=0), own
         else:
             common = before.evaluations.keys() & after.evaluations.keys()
             last = max((number for number in common if round is None or number <= round), default=0)

@@ -85,6 +85,11 @@ class Record:
                 found.setdefault(event.round, event)
         return found
 
+    @cached_property
+    def times(self) -> Curve:
+        """The simulated time at the end of each round."""
+        return {event.round: event.time for event in self.events if isinstance(event, RoundEnded)}
+
     @property
     def round_of_samples(self) -> int:
         """The round whose model has a result for each held-out sample; -1 if there is none."""

@@ -23,8 +23,9 @@ def notebook_line(paper: Paper | None) -> str:
     """As HTML: the notebook's claim, verdict, result and link; "" without a notebook."""
     if paper is None or not paper.notebook:
         return ""
-    claim = f"{translate('Claim:')} {paper.claim}"
-    return f"<p>{escape(claim)} <b>{escape(paper.verdict)}.</b> {escape(paper.result)} {_link(paper.notebook)}</p>"
+    claim = f"{translate('Claim in the notebook:')} {paper.claim}"
+    verdict = translate(paper.verdict)
+    return f"<p>{escape(claim)} <b>{escape(verdict)}.</b> {escape(paper.result)} {_link(paper.notebook)}</p>"
 
 
 def _link(notebook: str) -> str:

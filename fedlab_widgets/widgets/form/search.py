@@ -263,6 +263,7 @@ class Search(anywidget.AnyWidget):
         return self._set_part(catalogue(slot)[name])
 
     def _set_method(self, name: str) -> str:
+        from ...experiments.demonstrations.book import demonstration_of
         from ...experiments.demonstrations.papers import paper_of
         from ...experiments.recipes import BOOK
         from .paper_reply import notebook_line
@@ -274,8 +275,10 @@ class Search(anywidget.AnyWidget):
         if self.settings.experiment.name != name and not (is_waiting and self.options):
             raise BadInput(self.settings.problem)
         self._before, self.undoable = (choices, None, None), self.settings.experiment != before
+        way_out = translate("It does not fit the present settings. Show me where this matters replaces them.")
         return (f"<p><b>{escape(translate_label(labels.method_label(name)))}</b>: "
                 f"{escape(labels.method_description(name))}</p>{notebook_line(paper_of(name))}"
+                f"{_paragraph(way_out) if is_waiting and demonstration_of(BOOK[name]) else ''}"
                 f"<p class=fl-search-note>{escape(BOOK[name].paper)}</p>")
 
     def _set_supplied(self, slot: str, part: Part) -> str:

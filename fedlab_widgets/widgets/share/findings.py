@@ -8,6 +8,7 @@ from typing import Any
 
 import numpy as np
 
+from ...runs.comparison.pair import share_a_duration
 from ..lab.findings import Findings, Side
 from .menus import Menu
 
@@ -56,7 +57,9 @@ def _remoteness(menus: Sequence[Menu], own: int, other: int) -> tuple[int, list[
 
 
 def _spaced_rounds(before: Side, after: Side, most: int) -> list[int]:
-    common = sorted(before.record.evaluations.keys() & after.record.evaluations.keys())
-    rounds = [round for round in common if 0 < round < after.record.last_round]
+    compared = {*after.record.evaluations}
+    if not share_a_duration(before.record, after.record):
+        compared &= before.record.evaluations.keys()
+    rounds = [round for round in sorted(compared) if 0 < round < after.record.last_round]
     places = np.linspace(0, len(rounds), min(most, len(rounds)), endpoint=False)
     return [rounds[int(place)] for place in places]

@@ -8,7 +8,7 @@ from base64 import b64encode
 from collections.abc import Sequence
 from hashlib import sha256
 from html import escape
-from itertools import zip_longest
+from itertools import pairwise, zip_longest
 from os import PathLike
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -19,6 +19,7 @@ from ...core.files import write_whole
 from ...core.language import language, translate, translate_label
 from ...core.text import listed, without_folders
 from ...experiments.labels import slot_label
+from ...runs.comparison.pair import share_a_duration
 from ...runs.comparison.record import Record
 from ...runs.notices import topic
 from ...runs.privacy.privacy_guarantees import guarantee_notes
@@ -115,6 +116,8 @@ def _save(path: Path, runs: Sequence[StoredRun], menus: Sequence[Menu], title: s
         shown = board.runs()[0]
         if run.rows and shown.results:
             sides[i] = Side(Record(shown.made, shown.log), shown.results)
+    if any(share_a_duration(one.record, other.record) for one, other in pairwise(sides.values())):
+        traits["controls"] = {"axis": "time"}
     findings = saved_findings(sides, tasks, recordings, menus)
     notes = [*notes, *_warnings(runs, chips.names), *_privacy_notes(runs)]
     content = {"traits": traits, "notes": [without_folders(note) for note in notes],

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from ...core.language import numerals, translate, translate_label
 from ...core.text import size, span
 from ...core.threads import aside
+from ...experiments.demonstrations.papers import paper_of
 from ...parts.task.benchmarks.downloadable import Downloadable
 from .actions import run_example
 from .lab_state import LabState
@@ -28,7 +29,15 @@ def example_of(entry: Entry) -> QuickStart | None:
         return None
     label, rival = found.strongest
     return QuickStart(
-        found.name, found.claim, label, found.experiment, rival, found.is_claim, result_of(found), found.axis
+        title=found.name,
+        point=found.claim,
+        baseline=label,
+        experiment=found.experiment,
+        reference=rival,
+        is_claim=found.is_claim,
+        result=result_of(found),
+        setting=found.label if found.is_claim else "",
+        axis=found.axis,
     )
 
 
@@ -71,7 +80,15 @@ def stored_verdict(example: QuickStart) -> str:
         translate("{metric}: {own} against {other}.", metric=translate_label(label), own=own, other=other)
         for label, own, other in example.result.figures[:2]
     ]
-    return " ".join([verdicts[example.result.verdict], *map(numerals, figures)])
+    sentences = [verdicts[example.result.verdict], *map(numerals, figures)]
+    if example.result.of_claim:
+        sentences.insert(0, f"{translate(example.result.of_claim)}.")
+    if example.setting:
+        sentences.append(translate("Setting: {setting}.", setting=translate(example.setting)))
+    if (paper := paper_of(example.title)) and paper.notebook:
+        verdict = translate(paper.verdict)
+        sentences.append(translate("The gallery's notebook is closer to the paper: “{verdict}”.", verdict=verdict))
+    return " ".join(sentences)
 
 
 def _missing_dataset(example: QuickStart) -> Downloadable | None:

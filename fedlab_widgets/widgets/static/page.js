@@ -100,7 +100,7 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, styl
   const model = standInModel(traits, ({ op, run, value }) => {
     if (op === "criterion") criterion = value;
     if (op === "select") shown = run;
-    if (op === "pin") model.set("controls", { pinned: value ? run : null });
+    if (op === "pin") model.set("controls", { ...traits.controls, pinned: value ? run : null });
     replay();
   });
 

@@ -38,7 +38,7 @@ def test_one_click_trains_a_paper_beside_its_rival_with_the_claim_and_the_result
     assert [run.experiment, s.lab._state.selected_run.baseline.experiment] == wanted.runs
     assert s.lab._state.selected_run.name == "RFFL"
     _, own, rival = result_of(wanted).figures[0]
-    assert all(text in s.lab._point.value for text in (wanted.claim, own, rival)) and not s.notice["offer"]
+    assert all(text in s.lab._point.value for text in (wanted.claim, own, rival, "Holds.")) and not s.notice["offer"]
     names = {}
     exec(s.lab._state.code().split("fl.difference")[0].replace("run = fl.run", ""), names)
     assert [names["experiment"], names["baseline"]] == wanted.runs

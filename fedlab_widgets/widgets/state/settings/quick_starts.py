@@ -33,6 +33,7 @@ class QuickStart:
     reference: Experiment | None = None   # a baseline with settings of its own; `baseline` is then its label
     is_claim: bool = False   # whether `point` may be false
     result: Result | None = None   # what was measured for these two experiments
+    setting: str = ""   # what the reader must know of it
     axis: str = "rounds"   # the horizontal axis on which they are fairly compared
 
     def describes(self, e: Experiment) -> bool:

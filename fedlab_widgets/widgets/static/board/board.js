@@ -119,7 +119,7 @@ function makeFoot(model, env) {
     slider.draw(at, last, rounds);
     buttons.draw();
     axis.value = env.axis;
-    axis.hidden = !env.expanded && env.axis === "rounds";
+    axis.hidden = !env.expanded && env.axis === env.askedAxis;
     look.ariaPressed = String(env.inside);
     const left = known(say.left) && LIVE.includes(say.state) ? translate("about {time} left", { time: span(say.left) }) : "";
     put(round, rounds ? translate("Round {at} of {rounds}", { at, rounds }) : "");
