@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import json
 import os
 import re
 import sys
@@ -87,10 +88,13 @@ def path_of(value: Any) -> str:
     return f"{value.__module__}.{value.__qualname__}"
 
 
+def options_of(name: str) -> dict[str, Any]:
+    """The heading is the public name. A built-in part's methods only implement the hooks that its base documents."""
+    return {"heading": name, "toc_label": name} | ({"members": False} if is_built_in_part(name) else {})
+
+
 def api_page(title: str, names: list[str]) -> str:
-    # A built-in part's methods only implement the hooks that its base class documents.
-    entries = [f"::: {path_of(getattr(fl, name))}" + "\n    options: {members: false}" * is_built_in_part(name)
-               for name in names]
+    entries = [f"::: {path_of(getattr(fl, name))}\n    options: {json.dumps(options_of(name))}" for name in names]
     return "\n\n".join([f"# {title}", *entries, *(f"::: fedlab_widgets.{path}" for path in RETURNED.get(title, ()))])
 
 

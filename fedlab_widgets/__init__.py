@@ -55,6 +55,7 @@ _IMPORTING.enter_context(_imports.no_garbage())
 
 from .compat import old_paths
 from .core.errors import BadInput
+from .core.spec import aliases as _aliases
 from .core.spec import index as _index
 from .core.spec.part import catalogue, part
 from .core.spec.plain_signature import with_plain_signature as _with_plain_signature
@@ -139,15 +140,6 @@ _LATER = {"Ray": ".engine.execution.ray_executor", "check_part": ".contracts",
           "canonical": ".disparity.examples", "list_runs": ".runs.store.run_list", "write": ".runs.export.write_text",
           **dict.fromkeys(("max_sum_by_trees", "max_sum_recomputed", "max_sum_selected", "prefix_sums"),
                           ".parts.privatise.continual_release")}
-_FRONT = """Experiment Evaluation run open_run list_runs sweep compare tune reproduce recipe wish audit privacy_report
-    difference leaderboard source open_sweep Lab SweepPanel catalogue part check_part BadInput Problem Method
-    FedALA FedBABU FedDF FedLC FedNTD FedRoD LGFedAvg PerFedAvg PFedMe PowerOfChoice SplitFed
-    from_arrays from_datasets from_file from_folder from_frame Adult Digits Mnist Cifar10
-    Logistic MLP CNN ResNet18 Pretrained HuggingFace Lora IID Dirichlet Shards Natural SGD Adam AdamW PrivateSGD
-    Lockstep Fixed Poisson Mean Median TrimmedMean Krum TopK Quantise SecureSum Gaussian LocalNoise SignFlip LabelFlip
-    Backdoor Reweigh Ray Buffer ByGroup FairThresholds FineTune KeepLayers Momentum
-    aggregate attack correct distribute encode evaluate fairness local net network partition personalise privatise probe
-    schedule server task""".split()
 _FOLDERS = [*(found.name for found in pkgutil.iter_modules(sys.modules[_imports.PARTS].__path__) if found.ispkg),
             *old_paths.FAMILIES]
 _CLASSES = _index.CLASSES | _index.METHODS
@@ -158,11 +150,11 @@ def __getattr__(name: str) -> typing.Any:
         with contextlib.nullcontext() if __name__ + _LATER[name] in sys.modules else _imports.no_garbage():
             return _with_plain_signature(getattr(import_module(_LATER[name], __name__), name))
     if name == "__all__":
-        return sorted({*_AT_ONCE, *_LATER, *_CLASSES})
+        return sorted({*_AT_ONCE, *_LATER, *_CLASSES, *_aliases.PUBLIC_NAMES.values()})
     if name in _FOLDERS:
         return import_module(f".parts.{name}", __name__)
-    if name in _CLASSES:
-        return _CLASSES[name].load()
+    if _aliases.source_name(name) in _CLASSES:
+        return _CLASSES[_aliases.source_name(name)].load()
     if name in old_paths.OLD or name == "contrib":
         return import_module(f".{name}", __name__)
     raise _missing_attribute(__name__, name)
@@ -170,7 +162,7 @@ def __getattr__(name: str) -> typing.Any:
 
 def __dir__() -> list[str]:
     """What `fl.<Tab>` offers. The other parts complete under their slot, as in `fl.aggregate.<Tab>`."""
-    return sorted({*_FRONT, *_METHODS, *(name for name in globals() if name.startswith("__"))})
+    return sorted({*_index.completions(), *(name for name in globals() if name.startswith("__"))})
 
 
 _AT_ONCE = [

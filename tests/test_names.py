@@ -11,6 +11,7 @@ import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES
 
 PROMISED = """Experiment Evaluation recipe run stream open_run Run decompose catalogue part check_part from_arrays Adult
     Mnist Digits Logistic MLP CNN IID Dirichlet ByGroup Masked Lockstep Full Fixed Poisson Broadcast SGD Proximal
@@ -33,7 +34,7 @@ def test_all_names_what_is_there_and_no_more():
     parts = [cls.__name__ for shelf in fl.catalogue().values() for cls in shelf.values()
              if cls.__module__.startswith("fedlab_widgets.")]
     # Recipes and slots are folders and functions of one name; the function is what counts.
-    there = {*there, *fl._LATER, *fl._METHODS, *parts} - {"import_module"}
+    there = {*there, *fl._LATER, *fl._METHODS, *parts, *PUBLIC_NAMES.values()} - {"import_module"}
     assert there == {n for n in fl.__all__ if not isinstance(getattr(fl, n), types.ModuleType)}
     assert set(PROMISED) <= set(fl.__all__)
 

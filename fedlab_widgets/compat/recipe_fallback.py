@@ -20,6 +20,7 @@ from ..experiments.fairness_conflicts import lacks_groups
 from ..experiments.labels import value_label
 from ..experiments.methods.recipes import is_method
 from ..experiments.methods.swap import setting_differences
+from ..experiments.path_aliases import our_changes
 from ..experiments.paths import has_path, value_at, within
 from ..experiments.supplied import supplied_in
 from ..parts.partition.by_group import ByGroup
@@ -41,6 +42,7 @@ class RecipeExperiment(Experiment):
     __doc__ = Experiment.__doc__
 
     def changed(self, **changes: Any) -> Experiment:
+        changes = our_changes(self, changes)
         start = setting_that_fits(self, [changes])
         origin = origin_of(self)
         new = replace(start, changes) if _is_exported_code(origin, changes) else edit(start, changes)

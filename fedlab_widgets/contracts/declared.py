@@ -12,6 +12,7 @@ import annotated_types as at
 from pydantic import TypeAdapter, ValidationError
 
 from ..core.errors import BadInput
+from ..core.spec.aliases import public_field, public_path
 from ..core.spec.part import Part, catalogue
 from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
@@ -91,11 +92,12 @@ def ranges(case):
     for name, value in [*bad_values(cls), ("no_such_field", 1)]:
         shown = repr(value)[:20] if isinstance(value, (int, float, str)) and value == value else ""
         said = _refusal(lambda n=name, v=value: cls(**{n: v}), f"{name} = {value!r}")
-        need(name in said and shown in said, f"the error for {name} = {value!r} does not name both the field and the "
-                                             f"value: {said!r}")
+        need(public_field(cls, name) in said and shown in said,
+             f"the error for {name} = {value!r} does not name both the field and the value: {said!r}")
         if name in cls.model_fields:
             said = _refusal(lambda n=name, v=value: whole.changed(**{f"{path}.{n}": v}), f"{path}.{name} = {value!r}")
-            need(f"{path}.{name}" in said, f"the error for {path}.{name} = {value!r} does not name its path: {said!r}")
+            need(public_path(f"{path}.{name}") in said,
+                 f"the error for {path}.{name} = {value!r} does not name its path: {said!r}")
     for names in cls.alternatives:
         _refusal(lambda names=names: cls(**dict.fromkeys(names)), f"none of {' and '.join(names)}")
         for name in (n for n in names if getattr(cls(), n) is not None):

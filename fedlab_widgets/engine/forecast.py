@@ -48,7 +48,7 @@ SIZE_HOOKS = {"sampler": ("draw", "select"), "schedule": ("next",), "topology": 
 EXACTNESS_HOOKS = ("participation", "certain", "links", "sends_back")
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class Forecast:
     """Estimated cost of a whole run, as returned by `Experiment.forecast`.
 
@@ -108,6 +108,9 @@ class Forecast:
         return (f"{rounds}, ≈ {span(self.seconds)}, {about}{size(self.bytes_up)} upload, "
                 f"{about}{size(self.bytes_down)} download{without}, ≈ {size(self.memory_bytes)} of memory, "
                 f"{self._remembered()}{privacy}")
+
+    def __repr__(self) -> str:
+        return f"<Forecast: {self}>"
 
     def _remembered(self) -> str:
         if self.state_bound <= WORTH_SAYING:

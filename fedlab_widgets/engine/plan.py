@@ -461,7 +461,7 @@ def liars(attack: Attack | None, clients: int, seed: int, eligible: Sequence[int
     able = range(clients) if eligible is None else eligible
     if isinstance(attack.liars, tuple):
         if max(attack.liars, default=0) >= clients:
-            raise BadInput(f"attack.liars = {max(attack.liars)} is not a valid client ID: IDs range from 0 to "
+            raise BadInput(f"attack.malicious = {max(attack.liars)} is not a valid client ID: IDs range from 0 to "
                            f"{clients - 1}")
         known = able if isinstance(able, range) else set(able)
         return torch.tensor(sorted(i for i in set(attack.liars) if i in known), dtype=torch.int64)

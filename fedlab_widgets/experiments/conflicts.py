@@ -47,7 +47,7 @@ def resolutions(experiment: Experiment, changes: Mapping[str, Any]) -> list[Reso
         needs other parts that are missing.
 
     >>> import fedlab_widgets as fl
-    >>> [way.label for way in resolutions(fl.Experiment(aggregate="krum"), {"privatise": fl.Gaussian(epsilon=3)})]
+    >>> [way.label for way in resolutions(fl.Experiment(aggregate="krum"), {"privatise": fl.CentralDP(epsilon=3)})]
     ['Keep Krum, use DP-SGD', 'Keep Central DP, use Mean', 'Keep Krum, remove Central DP']
     """
     wanted = _wanted(experiment, changes)

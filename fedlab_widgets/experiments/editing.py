@@ -22,6 +22,7 @@ from .automatic import can_wrap, resolve
 from .changes import OPTIMISER, draft, fields_of, put
 from .experiment import FOLLOWS, Experiment, Unchecked, validated
 from .incompatibilities import misfits
+from .path_aliases import our_changes
 from .paths import has_path, value_at, within
 
 METHOD = "method"
@@ -37,6 +38,7 @@ def edit(e: Experiment, changes: Changes, cls: type[Experiment] = Experiment) ->
         changes: New values by slot or dotted path.
         cls: `Unchecked` if the resulting parts need not fit together.
     """
+    changes = our_changes(e, changes)
     if any(within(path, METHOD) for path in changes):
         from .methods.swap import swap  # a first run need not load the methods
 

@@ -6,13 +6,14 @@ import json
 import re
 import unicodedata
 from collections.abc import Collection
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from pydantic import Field, ValidationError, field_validator, model_serializer, model_validator
 from pydantic_core import PydanticCustomError
 
 from ..compat.legacy import participation_of
 from ..core.errors import BadInput
+from ..core.spec.aliases import renamed, spec_arguments
 from ..core.spec.auto import AUTO, as_written, auto_field, auto_validator, auto_values
 from ..core.spec.part import (
     Part,
@@ -62,6 +63,7 @@ from ..parts.task.base import Task
 from ..parts.task.benchmarks.shipped import Adult
 from .automatic import resolve
 from .changes import OPTIMISER, fields_of
+from .constructor import Constructor
 from .incompatibilities import misfits
 from .spec_json import auto_entry, with_saved_auto
 
@@ -83,6 +85,8 @@ class Evaluation(Spec):
         >>> fl.Experiment(evaluate=fl.Evaluation(every=5, patience=3)).evaluate.every
         5
     """
+
+    _path: ClassVar[str] = "evaluate"   # where an experiment holds it
 
     every: int = Field(1, ge=1, le=100_000, description="number of rounds between evaluations; the last round is "
                                                         "always evaluated")
@@ -140,7 +144,7 @@ class Evaluation(Spec):
         return self.keeps_best or self.target is not None
 
 
-class Experiment(Spec):
+class Experiment(Constructor, init=False):
     """The immutable specification of a federated learning experiment: one part per slot, plus rounds and seed.
 
     It holds everything that determines the results. The device and the executor are arguments of `fl.run`. The argument
@@ -148,6 +152,9 @@ class Experiment(Spec):
     slots that belong to a method. The data, model, partition, sampling, optimiser and privacy are the setting.
     By default, the partition and the optimiser's `lr`, `epochs`, `batch` and `weight_decay` are "auto": `automatic`
     has their values.
+
+    It takes every keyword of `changed`, such as `clients_per_round=2`, `lr=0.01` or `local__momentum=0.9`, and the
+    exact synonyms of other libraries, such as `model`, `num_rounds` and `batch_size`.
 
     Raises:
         BadInput: If a value is invalid or two parts are incompatible. The message names each field and the fix.
@@ -201,6 +208,20 @@ class Experiment(Spec):
     def _arguments(cls) -> dict[str, Any]:
         common = {name: cls.model_fields[name] for name in ("task", "partition", "net", "local", "rounds")}
         return common | {"method": Field(None)} | cls.model_fields
+
+    @classmethod
+    def _by_field(cls, positional: tuple[Any, ...], keywords: dict[str, Any]) -> dict[str, Any]:
+        """Keywords that lead into a part are applied afterwards, as `changed` would."""
+        if not positional and keywords.keys() <= {*cls.model_fields, "method"}:
+            return keywords
+        from .editing import edit
+        from .path_aliases import PER_ROUND, rooted
+
+        paths = {key: rooted(key) for key in keywords}
+        later = {key: value for key, value in keywords.items() if "." in paths[key] or paths[key] == PER_ROUND}
+        whole = renamed({key: value for key, value in keywords.items() if key not in later}, paths)
+        whole = spec_arguments(Experiment, positional, whole)
+        return fields_of(edit(validated(whole, Unchecked), later, Unchecked)) if later else whole
 
     _with_auto = auto_validator()
 
@@ -272,8 +293,11 @@ class Experiment(Spec):
         the aggregator, codec and mitigations too, unless they are named; a warning says if you had chosen them.
 
         Args:
-            **changes: New values by field name or dotted path. List items are addressed by index, as in
-                `local.correct.0.mu`. Setting one of two alternatives (`local.steps`, `privatise.epsilon`) clears the
+            **changes: New values by field name or path. `local__lr=0.01` is `**{"local.lr": 0.01}`, and list items are
+                addressed by index, as in `local.correct.0.mu`. `clients_per_round` samples that many clients
+                uniformly. The optimiser's `lr`, `batch`, `epochs`, `steps`, `momentum` and `weight_decay`, and the
+                partition's `clients`, need no path.
+                Setting one of two alternatives (`local.steps`, `privatise.epsilon`) clears the
                 other. `method` replaces the whole method and keeps the setting; `method.mu` sets one of its arguments.
 
         Returns:
@@ -283,11 +307,13 @@ class Experiment(Spec):
             BadInput: If a path is unknown, the result is invalid, or the method cannot keep a value of the setting.
 
         Example:
-            >>> Experiment().changed(rounds=5, **{"local.lr": 0.05}).rounds
+            >>> Experiment().changed(rounds=5, local__lr=0.05).rounds
             5
         """
         from .editing import edit, warn_about
+        from .path_aliases import our_changes
 
+        changes = our_changes(self, changes)
         new = edit(self, changes)
         warn_about(self, changes, new)
         return new

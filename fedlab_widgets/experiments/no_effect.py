@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from ..core.spec.aliases import public_name
 from ..core.spec.part import Part
 from ..core.spec.problem import Problem
 from ..core.user_code.user_objects import is_custom_class, user_defines
@@ -24,7 +25,7 @@ def warnings_of(part: Part, path: str, plan: Plan) -> Iterator[str]:
         is_set = getattr(part, name) not in (neutral, type(part).model_fields[name].default)
         if is_set and name not in unused and not any(name in remark for remark in remarks):
             yield Problem(f"{path}.{name} = {getattr(part, name)!r:.60} has no effect with the other settings",
-                          f"see help({type(part).__name__}) for when it applies", f"{path}.{name}")
+                          f"see help({public_name(type(part))}) for when it applies", f"{path}.{name}")
     if is_custom_class(part):
         from ..core.user_code.hook_names import uncalled_functions  # other runs do not need it
 

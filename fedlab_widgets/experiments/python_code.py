@@ -9,6 +9,7 @@ from contextvars import ContextVar
 from typing import Any
 
 from ..core.errors import BadInput
+from ..core.spec.aliases import public_field, public_name, public_path
 from ..core.spec.auto import as_written, written_alike
 from ..core.spec.part import Part, Spec
 from ..core.spec.spec_text import non_default_fields
@@ -202,7 +203,9 @@ def _described(part: Part) -> str:
 
 def _made(spec: Spec, indent: int = 0) -> str:
     """The constructor with the fields that differ from their defaults."""
-    return _call(("fl." if _house(type(spec)) else "") + type(spec).__name__, _given(spec), indent)
+    cls = type(spec)
+    arguments = {public_field(cls, name): value for name, value in _given(spec).items()}
+    return _call(("fl." if _house(cls) else "") + public_name(cls), arguments, indent)
 
 
 def _given(spec: Spec) -> dict[str, Any]:
@@ -246,6 +249,7 @@ def _tidy(cls: type[Spec], given: dict) -> dict:
 
 def _changed(changes: dict, method: str = ".changed") -> str:
     """`.changed(rounds=3)`, or `.changed(**{"local.lr": 0.05})` where a path leads into a part."""
+    changes = {public_path(path): value for path, value in changes.items()}
     if all(name.isidentifier() for name in changes):
         return _call(method, changes, 0)
     line = ", ".join(f"{_plain(path)}: {source_of(value, 0)}" for path, value in changes.items())

@@ -67,12 +67,12 @@ def _sum_problems(e: Experiment) -> Iterator[Problem]:
         yield refusal(need, "use fl.Mean()", "aggregate", {"aggregate": Mean()}, *unmasked)
     if type(e.encode) not in (Update, SecureSum):
         need = f"exact updates, but encode = {e.encode.name} changes each one"
-        yield refusal(need, "use fl.SecureSum(), or no compression", "encode", {"encode": SecureSum()})
+        yield refusal(need, "use fl.SecureAggregation(), or no compression", "encode", {"encode": SecureSum()})
     if type(e.distribute) is not Broadcast or e.net.client_nets:
         yield refusal("all clients to start from one global model", "remove local layers", "distribute net")
     if not e.schedule.in_step or e.participation(1000).weights is not None:
         need = "synchronous rounds in which the sampler does not reweight clients"
-        yield refusal(need, "use fl.Lockstep() with the sampler full, fixed or poisson", "schedule")
+        yield refusal(need, "use fl.Synchronous() with the sampler full, fixed or poisson", "schedule")
     if e.attack is not None:
         yield refusal("honest clients, since a malicious one can leave out its share", "", "attack")
     for release in releases_of(e):

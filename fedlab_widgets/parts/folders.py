@@ -10,6 +10,7 @@ from typing import Any
 
 from ..compat.old_paths import earlier_name
 from ..core.spec import index
+from ..core.spec.aliases import PUBLIC_NAMES, source_name
 from ..core.spec.synonyms import missing_attribute
 
 
@@ -32,10 +33,14 @@ def parts_of(package: str, **others: str) -> tuple[Callable[[str], Any], Callabl
             return [*others, *sorted(entry.class_name for entry in index.CLASSES.values() if holds(entry))]
         if name in others:
             return getattr(import_module(others[name], package), name)
-        if offers(name):
-            return index.CLASSES[name].load()
+        if offers(source_name(name)):
+            return index.CLASSES[source_name(name)].load()
         if name[:1].islower() and name.isidentifier() and find_spec(f"{package}.{name}"):
             return import_module(f"{package}.{name}")
         raise missing_attribute(package, name)
 
-    return get, lambda: [*filter(offers, index.CLASSES), *others, *vars(sys.modules[package])]
+    def names() -> list[str]:
+        parts = [PUBLIC_NAMES.get(name, name) for name in index.CLASSES if offers(name)]
+        return [*parts, *others, *vars(sys.modules[package])]
+
+    return get, names

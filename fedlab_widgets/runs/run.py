@@ -27,6 +27,7 @@ from ..disparity.predictions import Predictions
 from ..engine.execution.executors import Executor
 from ..engine.plan import begin
 from ..experiments.experiment import Experiment
+from ..experiments.path_aliases import our_changes
 from .preparation import ready, reopened
 from .quick_try import cut, cut_branch
 from .replicates import run_seeds
@@ -231,6 +232,23 @@ class Run(StoredRun):
         return as_python(self.experiment_at(1), branches)
 
     # Figures and pages
+
+    def plot(self, metric: str | None = None, x: str = "rounds") -> Figure:
+        """Plot one column of `history`. With several seeds, it shows their mean and standard deviation.
+
+        Args:
+            metric: The column, such as "accuracy", "loss" or "epsilon". By default the task's primary metric.
+            x: The horizontal axis: "rounds", "MB", "seconds" or "time" (virtual), all of the first seed.
+
+        Returns:
+            A figure, as from `figure`. Example: `run.plot("loss").save("loss.pdf")`.
+
+        Raises:
+            BadInput: If the history has no numbers in this column.
+        """
+        from .figures.metric_plot import metric_plot
+
+        return metric_plot(self, metric, x)
 
     def figure(self, name: str, x: str = "rounds", round: int | None = None) -> Figure:
         """Draw a static figure, which displays itself in a notebook.
@@ -637,6 +655,7 @@ class Run(StoredRun):
         from .branching import create, warn, with_changes
 
         check_callback(on_round)
+        changes = our_changes(self.experiment, changes)
         self._require_recorded_model(changes)
         if round is None:
             round = len(StoredRun(self.path).rows)  # read anew: the run may have been continued

@@ -49,7 +49,7 @@ class Coalitions:
         self.plan, settled = ready(e, executor, device)
         if "clients" not in type(e.schedule).model_fields:
             raise BadInput(f"schedule = {e.schedule.name} selects its own clients, so it cannot train a given "
-                           "coalition; use schedule=fl.Lockstep()")
+                           "coalition; use schedule=fl.Synchronous()")
         self.executor, self.device, self.players = executor, device, self.plan.world.eligible
         with one_thread():
             state = begin(self.plan)

@@ -88,7 +88,7 @@ def _mechanism(e: Experiment) -> tuple[str, Part, Part | None]:
     if e.privatise is not None:
         if "epsilon" not in dict(e.privatise):
             raise BadInput(f"privatise = {e.privatise.name} has no target epsilon to vary; use a mechanism that has "
-                           "one, such as fl.Gaussian()")
+                           "one, such as fl.CentralDP()")
         return "privatise", e.privatise, None
 
     fix = f"set {path}=fl.PrivateSGD(...), or choose a mechanism under privatise"

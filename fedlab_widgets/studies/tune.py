@@ -197,6 +197,9 @@ def tune(experiment: Experiment, seconds: float = 30.0, executor: Executor | Non
     """
     refuse_unknown(tune, unknown)
     if proposer is not None:
+        from .sweep_aliases import with_our_paths  # sweeps import this module
+
+        experiment, space, _ = with_our_paths(experiment, space, None)
         return _proposed(experiment, seconds, executor, device, fixed, tune_seeds, str(proposer), space, trials, show)
     if space is not None or trials != TRIALS:
         raise BadInput("space and trials need a proposer; add one, such as proposer='random'")

@@ -10,6 +10,7 @@ from statistics import mode
 from typing import NamedTuple
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.spec.aliases import public_name
 from fedlab_widgets.core.text import listed
 from fedlab_widgets.experiments import labels
 from fedlab_widgets.experiments.demonstrations.book import demonstration_of, demonstrations
@@ -98,7 +99,7 @@ def problem_index() -> str:
 
 
 def setting(demonstration: Demonstration) -> str:
-    return ", ".join(filter(None, [type(demonstration.experiment.task).__name__, demonstration.label]))
+    return ", ".join(filter(None, [public_name(type(demonstration.experiment.task)), demonstration.label]))
 
 
 def training(e: fl.Experiment) -> str:

@@ -1,4 +1,4 @@
-"""What editors and `help` show of the public API, and how arguments from other libraries are answered."""
+"""What editors and `help` show of the public API."""
 
 import json
 import pydoc
@@ -11,13 +11,14 @@ import pytest
 
 import fedlab_widgets as fl
 
-from .write_stub import LABELS, STUB, labels, stub
+from .write_stub import EXPERIMENT_STUB, LABELS, STUB, experiment_stub, labels, stub
 
 ROOT = Path(__file__).parents[2]
 
 
 def test_the_stub_is_current():
     assert STUB.read_text(encoding="utf-8") == stub(), "run python -m tests.regenerate reference"
+    assert EXPERIMENT_STUB.read_text(encoding="utf-8") == experiment_stub()
     assert Path(fl.__file__).with_name("py.typed").is_file()
 
 
@@ -38,12 +39,15 @@ def test_pyright_accepts_the_manual_and_knows_every_name(tmp_path):
         (tmp_path / f"{page.stem}-page.py").write_text(code, encoding="utf-8")
     (tmp_path / "names.py").write_text("import fedlab_widgets as fl\n" + "".join(
         f"reveal_type(fl.{name})\n" for name in fl.__all__))
-    (tmp_path / "wrong.py").write_text("import fedlab_widgets as fl\nfl.Krum(g=1)\nfl.SGD(lr='fast')\n")
+    (tmp_path / "aliases.py").write_text("import fedlab_widgets as fl\nfl.SGD(0.1, batch_size=8)\nfl.Quantize()\n"
+                                         "fl.Experiment(fl.MNIST(), model=fl.CNN(), clients_per_round=2)\n")
+    (tmp_path / "wrong.py").write_text("import fedlab_widgets as fl\nfl.Krum(g=1)\nfl.SGD(lr='fast')\n"
+                                       "fl.Experiment(modle=1)\n")
     done = subprocess.run([sys.executable, "-m", "pyright", "--outputjson", "--pythonpath", sys.executable, "."],
                           cwd=tmp_path, capture_output=True, encoding="utf-8")
     found = json.loads(done.stdout)["generalDiagnostics"]
     errors = [(Path(each["file"]).name, each["message"]) for each in found if each["severity"] == "error"]
-    assert [file for file, _ in errors] == ["wrong.py"] * 2, errors
+    assert [file for file, _ in errors] == ["wrong.py"] * 3, errors
     types = [each["message"] for each in found if each["severity"] == "information"]
     assert len(types) == len(fl.__all__) and not [text for text in types if re.search(r'is "(Any|Unknown)"$', text)]
 
@@ -55,17 +59,3 @@ def test_help_begins_with_the_parameters(spec):
     assert start < 12
     assert re.findall(r"^ \|      (\w+): ", "\n".join(lines[start:]), re.M)[:len(spec.model_fields)] == [
         *spec.model_fields]
-
-
-@pytest.mark.parametrize("make, ours", [
-    (lambda: fl.Experiment(model="mlp"), "'net'"), (lambda: fl.Experiment(aggregator="median"), "'aggregate'"),
-    (lambda: fl.Experiment(learning_rate=0.1), "local.lr"), (lambda: fl.Experiment(lr=0.1), "local.lr"),
-    (lambda: fl.Experiment(num_rounds=3), "'rounds'"), (lambda: fl.SGD(learning_rate=0.1), "'lr'"),
-    (lambda: fl.Adam(batch_size=8), "'batch'"), (lambda: fl.Dirichlet(num_partitions=5), "'clients'"),
-    (lambda: fl.Gaussian(max_grad_norm=1.0), "'clip'"), (lambda: fl.Krum(num_malicious_clients=1), "'f'"),
-    (lambda: fl.Experiment().changed(strategy="krum"), "'aggregate'"),
-    (lambda: fl.Experiment().changed(**{"local.learning_rate": 0.1}), "'lr'"),
-    (lambda: fl.Experiment().changed(**{"optimizer.lr": 0.1}), "'local'"),
-])
-def test_another_librarys_argument_is_answered_with_ours(make, ours, refused):
-    refused(make, ours)

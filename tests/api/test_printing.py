@@ -13,8 +13,11 @@ from IPython.lib.pretty import pretty
 from pydantic import Field
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES
 from fedlab_widgets.core.spec.part import parts_in
 from fedlab_widgets.experiments.recipes import BOOK
+
+from . import completions
 
 ROOT = Path(__file__).parents[2]
 
@@ -29,8 +32,8 @@ def evaluated(code):
         "Median()",
         "SGD(steps=5)",
         "SGD(batch=None)",
-        "Gaussian()",
-        "Gaussian(noise_multiplier=1.0)",
+        "CentralDP()",
+        "CentralDP(noise_multiplier=1.0)",
         "Evaluation(every=5)",
         "FedProx()",
         "FedProx(mu=0.5, aggregate=Krum())",
@@ -118,7 +121,13 @@ def test_help_documents_hooks_on_the_base_class(part, base, hook):
     assert heading not in pydoc.plain(pydoc.render_doc(part))
 
 
-@pytest.mark.parametrize("page", ["README.md", "notebooks/docs/getting-started.md"])
-def test_tab_offers_every_name_of_the_first_pages(page):
-    used = {*re.findall(r"\bfl\.(\w+)", (ROOT / page).read_text("utf-8"))}
-    assert used - {*dir(fl)} == set()
+def test_tab_offers_the_names_that_the_lessons_and_guides_use():
+    assert completions.FILE.read_text("utf-8") == completions.text(), "run python -m tests.regenerate reference"
+    assert {"Sites", "Learner", "decompose", "CentralDP", "FedRoD", "attack"} <= {*dir(fl)}
+    assert not {*PUBLIC_NAMES} & {*dir(fl)}
+
+
+def test_the_manual_and_the_notebooks_use_one_name_for_each_part():
+    pages = [ROOT / "README.md", *(ROOT / "notebooks").rglob("*.md"), *(ROOT / "notebooks").rglob("*.ipynb")]
+    earlier = {page.name: names for page in pages if (names := completions.names_in(page) & {*PUBLIC_NAMES})}
+    assert earlier == {}

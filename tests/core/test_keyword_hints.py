@@ -12,12 +12,13 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec import synonyms
+from fedlab_widgets.core.spec.aliases import TABLE
 from fedlab_widgets.experiments.paths import value_at
 
 DEFAULT = fl.Experiment()
 FRAME = pd.DataFrame({"a": np.linspace(-1, 1, 40), "g": [*"uuvv"] * 10, "c": [*"pqrst"] * 8, "out": [0, 1] * 20})
 X, Y = FRAME[["a"]].to_numpy(), FRAME["out"].to_numpy()
-KEYWORDS = synonyms._TABLE["keywords"]
+KEYWORDS, NEAR = TABLE["keywords"], TABLE["near"]
 # A valid value that is not the default, by the last step of a path; 3 for any other.
 VALUES = {
     "net": "logistic", "task": "digits", "aggregate": "median", "local": "adam", "server": "momentum",
@@ -26,11 +27,12 @@ VALUES = {
     "distribute": "last_sent", "fairness": ("reweigh",), "network": "access_lines", "attack": "label_flip",
     "probe": ("gradient_inversion",), "precision": "float64", "sampler": "poisson", "readings": ("accuracy",),
     "hidden": (8, 4), "delta": 1e-6, "name": "mine", "deterministic": True,
-    "evaluate": fl.Evaluation(every=3),
+    "evaluate": fl.Evaluation(every=3), "method": fl.FedProx(),
     **dict.fromkeys(("momentum", "beta", "beta1", "beta2", "q", "liars", "lr"), 0.3)}
-SETTINGS = sorted({name for path, others in KEYWORDS.items() if not path.startswith(("task.", "run."))
+SETTINGS = sorted({name for path, others in (*KEYWORDS.items(), *NEAR.items())
+                   if not path.startswith(("task.", "run."))
                    for name in (path.split(".")[-1], *others.split())}
-                  - {*synonyms._VALUES, "beta", "labels", "name"})
+                  - {*synonyms._VALUES, "beta", "labels", "name", "metrics", "column", "partition_by", "strategy"})
 
 
 def hint(call, *arguments, **keywords):
@@ -43,6 +45,7 @@ def experiments(text, value=None):
     """The path that each alternative of a hint names, and the experiment that its code makes."""
     found = [re.search(r"set ([\w.]+), as in (.*)", each).groups() for each in text.split(", or ")]
     scope = {"fl": fl, "experiment": DEFAULT, "value": value}
+    found = [(path.replace("clients_per_round", "schedule.sampler.m"), code) for path, code in found]
     return {path.replace("correct.", "local.correct.0.").replace("fairness.", "fairness.0."):
             eval(code.replace("...", "value"), scope) for path, code in found}
 
@@ -61,7 +64,7 @@ def test_the_hint_for_every_name_of_a_setting_sets_it():
         value = VALUES.get(synonyms.paths_called(name)[0].split(".")[-1], 3)
         made = experiments(hint(fl.recipe, "fedavg", **{name: value}), value)
         found = [named(value_at(e, path)) for path, e in made.items()]
-        assert found == [value] * len(synonyms.paths_called(name)), name
+        assert found and all(each == value for each in found), name
 
 
 def test_every_field_of_an_experiment_is_in_the_table():
@@ -74,14 +77,15 @@ def test_every_field_of_an_experiment_is_in_the_table():
     lambda **keywords: fl.sweep(DEFAULT, {"seed": [1]}, **keywords), lambda **keywords: fl.recipe("krum", **keywords),
     lambda **keywords: fl.from_arrays(X, Y, **keywords), lambda **keywords: fl.from_frame(FRAME, "out", **keywords)])
 def test_every_call_turns_a_fraction_into_a_sampler(call):
-    assert experiments(hint(call, fraction_fit=0.5))["schedule.sampler.q"].schedule.sampler == fl.Poisson(q=0.5)
+    assert experiments(hint(call, fraction_fit=0.5))["schedule.sampler.m"].schedule.sampler == fl.Fixed(m=5)
 
 
 @pytest.mark.parametrize(("name", "value", "changes"), [
     ("fraction_evaluate", 0.5, {"evaluate.clients": 5}), ("fraction_eval", 0.0, {"evaluate.clients": 1}),
     ("num_clients_to_keep", 0, {"aggregate": fl.Krum(select=1)}),
     ("config", SimpleNamespace(num_rounds=4), {"rounds": 4}),
-    ("betas", (0.8, 0.9), {"local": fl.Adam(beta1=0.8, beta2=0.9)}), ("hidden_layer_sizes", 20, {"net.hidden": (20,)}),
+    ("betas", (0.8, 0.9), {"local": fl.Adam(beta1=0.8, beta2=0.9)}),
+    ("bits", 8, {"encode": fl.Quantise(levels=127)}),
     ("hidden_layer_sizes", (20, 5), {"net.hidden": (20, 5)}), ("optimizer", "Adam", {"local": "adam"}),
     ("target_epsilon", 2, {"local": fl.PrivateSGD(epsilon=2)}),
     ("num-server-rounds", 4, {"rounds": 4})])
@@ -92,16 +96,22 @@ def test_values_are_translated(name, value, changes):
 @pytest.mark.slow
 def test_a_torch_optimiser_is_translated():
     made = torch.optim.SGD([torch.zeros(1)], lr=0.3, momentum=0.9)
-    assert arguments(hint(fl.Experiment, optimizer=made)) == {"local": fl.SGD(lr=0.3, momentum=0.9)}
+    meant = fl.SGD(lr=0.3, momentum=0.9, weight_decay=0)
+    assert arguments(hint(fl.Experiment, optimizer=made)) == {"local": meant}
 
 
 @pytest.mark.parametrize(("cls", "name", "field"), [
     (fl.FedProx, "proximal_mu", "mu"), (fl.FedAdam, "eta", "lr"), (fl.FedYogi, "beta_1", "beta1"),
     (fl.FedAvgM, "server_momentum", "beta"), (fl.FedAvgM, "server_learning_rate", "lr"), (fl.QFedAvg, "q_param", "q"),
     (fl.SGD, "learning_rate", "lr"), (fl.Apply, "learning_rate", "lr"), (fl.PrivateSGD, "max_grad_norm", "clip"),
-    (fl.Gaussian, "target_epsilon", "epsilon"), (fl.Poisson, "fraction_train", "q"),
+    (fl.Gaussian, "target_epsilon", "epsilon"), (fl.Poisson, "sample_rate", "q"),
     (fl.Evaluation, "tol", "min_delta")])
-def test_a_part_or_method_names_its_own_field(cls, name, field):
+def test_a_part_or_method_takes_a_synonym_of_its_own_field(cls, name, field):
+    assert cls(**{name: 0.3}) == cls(**{field: 0.3})
+
+
+@pytest.mark.parametrize(("cls", "name", "field"), [(fl.SGD, "step_size", "lr"), (fl.SignFlip, "attackers", "liars")])
+def test_a_part_names_its_own_field_for_a_near_synonym(cls, name, field):
     assert cls(**arguments(hint(cls, **{name: 0.3}))) == cls(**{field: 0.3})
 
 
@@ -115,18 +125,16 @@ def test_a_field_of_the_same_name_in_another_slot_is_not_offered():
 def test_the_hints_of_readers_work(tmp_path):
     FRAME.to_csv(file := tmp_path / "table.csv", index=False)
     for reader, given in ((fl.from_frame, (FRAME, "out")), (fl.from_file, (file, "out")), (fl.from_arrays, (X, Y))):
-        for keywords in ({"test_size": 0.3}, {"train_size": 0.7}):
-            assert reader(*given, **arguments(hint(reader, *given, **keywords))).test_share == 0.3
-    found = arguments(hint(fl.from_file, file, target="out", encoding="utf-8"))
-    assert fl.from_file(file, **found).labels == ("0", "1")
-    found = arguments(hint(fl.from_frame, FRAME, "out", sensitive_features="g"))
-    assert fl.from_frame(FRAME, "out", **found).groups == ("u", "v")
+        assert reader(*given, **arguments(hint(reader, *given, train_size=0.7))).test_share == 0.3
+        assert reader(*given, test_size=0.3).test_share == 0.3
+    assert fl.from_file(file, target="out", encoding="utf-8").labels == ("0", "1")
+    assert fl.from_frame(FRAME, "out", sensitive_features="g").groups == ("u", "v")
 
 
 @pytest.mark.slow
 def test_every_name_of_an_argument_leads_to_one_that_exists():
     takers = {"task": (fl.from_frame, fl.from_arrays, fl.from_graph), "run": (fl.run, fl.sweep)}
-    for path, others in KEYWORDS.items():
+    for path, others in NEAR.items():
         slot, _, field = path.partition(".")
         if field and slot in takers:
             taker = next(f for f in takers[slot] if field in inspect.signature(f).parameters)
@@ -158,7 +166,7 @@ def test_other_type_errors_and_the_line_of_a_warning_stay():
 
 
 def test_names_of_other_libraries_lead_to_ours():
-    for ours, others in synonyms._TABLE["attributes"].items():
+    for ours, others in TABLE["attributes"].items():
         assert callable(eval(ours))
         for name in others.split():
             with pytest.raises(AttributeError, match=f"{ours}$"):

@@ -51,7 +51,7 @@ def quick(**fields):
 
 @pytest.mark.parametrize("fields, words", [
     ({"schedule": fl.Lockstep(clients=(0, 4))}, ["schedule.clients", "4", "0 to 3"]),
-    ({"attack": fl.SignFlip(liars=(4,))}, ["attack.liars", "4", "0 to 3"]),
+    ({"attack": fl.SignFlip(liars=(4,))}, ["attack.malicious", "4", "0 to 3"]),
     ({"distribute": fl.KeepLayers(layers=("9.*",))}, ["distribute.layers", "9.*", "1.weight"]),
     ({"partition": fl.IID(clients=10_000)}, ["partition.clients = 10000", "48"]),
     ({"task": "arrays"}, ["task", "from_arrays"]),

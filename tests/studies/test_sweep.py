@@ -109,7 +109,7 @@ def test_a_cell_shows_a_map_or_a_table(found):
     ({"axes": {"aggregate": [fl.Mean(), fl.Mean()]}}, "two values of aggregate have the same name"),
     ({"axes": {"local.lr": {"a b": 0.1, "a/b": 0.2}}}, "names of local.lr differ only in characters"),
     ({"axes": {"local.lr": [0.1, -1.0]}}, "^-1.0: local.lr = -1.0 is not allowed"),
-    ({"axes": {"attack": {"one": fl.SignFlip(liars=(4,))}}}, "^one: attack.liars = 4 is not a valid client ID"),
+    ({"axes": {"attack": {"one": fl.SignFlip(liars=(4,))}}}, "^one: attack.malicious = 4 is not a valid client ID"),
     ({"axes": [fl.Mean()]}, "must map fields"),
     ({"axes": {"aggregate": "median"}}, "aggregate = 'median' must be a list of values"),
     ({"axes": {"method": ["fedprocks"]}}, "did you mean FedProx"),

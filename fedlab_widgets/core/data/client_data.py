@@ -38,7 +38,7 @@ class Unlabelled:
         return Unlabelled(self.x[rows], self.group[rows], self.client[rows], self.index[rows], anchor[rows])
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class Data:
     """What a task loads: training rows, the official test rows, and what may be known of each row.
 
@@ -95,6 +95,10 @@ class Data:
         # `replace` passes the old kind along with new targets.
         if self.kind in ("", "classification") and isinstance(self.y, Tensor):
             object.__setattr__(self, "kind", infer_kind(self.y, len(self.labels)))
+
+    def __repr__(self) -> str:
+        return (f"<Data for {self.kind}: x {list(self.x.shape)}, y {list(self.y.shape)}, {len(self.test_y):,} test "
+                f"samples, labels: {len(self.labels)}, groups: {len(self.groups)}>")
 
     @property
     def outputs(self) -> int:

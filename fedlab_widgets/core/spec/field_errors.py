@@ -10,6 +10,7 @@ import annotated_types as at
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
+from .aliases import fields_with_slots, public_field, public_name
 from .auto import declared_default
 from .synonyms import keyword_hint, paths_called
 
@@ -72,7 +73,7 @@ def sentence(cls: type[BaseModel], name: str | None, line: dict, shelf: dict[str
     """
     field = cls.model_fields.get(name)
     if line["type"] == "extra_forbidden":
-        return f"is not a field of {cls.__name__}; {_hint(cls, str(name), line['input'], shelf)}"
+        return f"is not a field of {public_name(cls)}; {_hint(cls, str(name), line['input'], shelf)}"
     if field is None:
         return line["msg"]
     if line["type"] == "missing":
@@ -88,13 +89,11 @@ def sentence(cls: type[BaseModel], name: str | None, line: dict, shelf: dict[str
 def _hint(cls: type[BaseModel], name: str, value: object, shelf: dict[str, type[BaseModel]]) -> str:
     """Where a field that is not there may have been meant."""
     slot, owners = getattr(cls, "slot", ""), [other for other, owner in shelf.items() if name in owner.model_fields]
-    # A named method's argument stands for a field of one of its parts, and says in which slot.
-    own = [f"{(field.json_schema_extra or {}).get('slot', slot)}.{known}".lstrip(".")
-           for known, field in cls.model_fields.items() if not callable(field.json_schema_extra)]
+    own = fields_with_slots(cls)
     elsewhere = bool(slot or "local" in own) and f"{slot}.{name}" not in paths_called(name)
     if hint := keyword_hint(name, value, own, elsewhere and not owners):
         return hint
-    arguments = getattr(cls, "_arguments", cls.model_fields.copy)()
+    arguments = [public_field(cls, name) for name in getattr(cls, "_arguments", cls.model_fields.copy)()]
     near = difflib.get_close_matches(name, arguments, 1)
     if near:
         return f"did you mean {near[0]!r}?"

@@ -1,6 +1,6 @@
 """Where each built-in part, named method and recipe is defined, so that a name imports only its own module.
 
-`python -m tests.regenerate reference` writes `index.toml` from the source.
+`python -m tests.regenerate reference` writes `index.toml` from the source, and `completions.txt` from the manual.
 """
 
 import tomllib
@@ -64,3 +64,8 @@ def import_recipes() -> None:
     """Import all modules that enter recipes in the book."""
     for module in _INDEX["recipes"]:
         import_module(f"{PACKAGE}.{module}")
+
+
+def completions() -> list[str]:
+    """The names that `fl.<Tab>` offers: the named methods, the slots, and what the lessons and the guides use."""
+    return FILE.with_name("completions.txt").read_text(encoding="utf-8").split()

@@ -1,4 +1,4 @@
-"""The error for a keyword that a public function does not take."""
+"""The synonyms of a public function's keywords, and the error for a keyword that it does not take."""
 
 from __future__ import annotations
 
@@ -8,14 +8,10 @@ import inspect
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar, cast
 
-from ..errors import BadInput
+from .aliases import UnknownKeyword, may_be_alias, our_keywords
 from .synonyms import keyword_hint, paths_called
 
 Function = TypeVar("Function", bound=Callable[..., Any])
-
-
-class UnknownKeyword(BadInput, TypeError):
-    """Also a TypeError, which is what Python raises for an unknown keyword."""
 
 
 def refuse_unknown(function: Callable[..., object], unknown: Mapping[str, Any], *forwarded: str) -> None:
@@ -36,10 +32,15 @@ def refuse_unknown(function: Callable[..., object], unknown: Mapping[str, Any], 
 
 
 def keyword_hints(*forwarded: str) -> Callable[[Function], Function]:
-    """Decorate a function so that `refuse_unknown` words Python's error. It takes `forwarded` through `**options`."""
+    """Decorate a function so that it takes exact synonyms, and `refuse_unknown` words Python's error for other names.
+
+    The function takes `forwarded` through `**options`.
+    """
     def decorate(function: Function) -> Function:
         @functools.wraps(function)
         def call(*arguments: Any, **keywords: Any) -> Any:
+            if any(map(may_be_alias, keywords)):
+                keywords = _with_our_names(function, len(arguments), keywords, forwarded)
             try:
                 return function(*arguments, **keywords)
             except TypeError as error:   # Python names only the first, and through `**options` only in an inner call
@@ -49,3 +50,13 @@ def keyword_hints(*forwarded: str) -> Callable[[Function], Function]:
                 raise
         return cast(Function, call)
     return decorate
+
+
+def _with_our_names(function: Callable[..., object], positional: int, keywords: dict[str, Any],
+                    forwarded: tuple[str, ...]) -> dict[str, Any]:
+    names = [*inspect.signature(function).parameters, *forwarded]
+    ours = our_keywords(keywords, [f"task.{name}" for name in names])
+    for given, name in zip(keywords, ours, strict=True):
+        if name != given and name in names[:positional]:
+            raise UnknownKeyword(f"{given} stands for {name}, which is also given by position; give it only once")
+    return ours

@@ -33,6 +33,7 @@ from ..errors import BadInput
 from ..federation import Federation
 from ..imports import PACKAGE, is_parts_module
 from . import index
+from .aliases import PUBLIC_NAMES, our_spelling, public_field, public_name, public_path, spec_arguments
 from .auto import auto_names, set_auto
 from .data_fields import shown
 from .field_errors import field_at, sentence
@@ -42,7 +43,7 @@ from .problem import Problem
 from .saved_spec import BUILT_IN, SavedSpec
 from .spec_help import document_fields
 from .spec_text import Call, keyword_texts, non_default_fields
-from .synonyms import part_hint
+from .synonyms import misplaced_hint, part_hint
 
 if TYPE_CHECKING:
     from pydantic._internal._model_construction import ModelMetaclass
@@ -86,14 +87,28 @@ class Spec(BaseModel, metaclass=_SpecType):
     alternatives: ClassVar[tuple[tuple[str, ...], ...]] = ()
     former_default: ClassVar[FormerDefault | None] = None   # if the default has moved between two of them
 
-    def __init__(self, /, **fields):
+    def __init__(self, /, *main, **fields):
+        fields = type(self)._by_field(main, fields)
         try:
             super().__init__(**fields)
         except ValidationError as error:
-            raise bad_input(worded(type(self), error)) from None
+            raise bad_input(worded(type(self), error), type(self)) from None
 
     # Tells pydantic that nested validation need not come through here: inside an experiment errors keep their path.
     __init__.__pydantic_base_init__ = True
+
+    if not TYPE_CHECKING:   # with it, type checkers would accept any assignment
+        def __setattr__(self, name, value):
+            try:
+                super().__setattr__(name, value)
+            except ValidationError:
+                raise BadInput(f"{name} cannot be assigned, because experiments and their parts are frozen; make a "
+                               "copy, as in experiment.changed(rounds=10, local__lr=0.01)") from None
+
+    @classmethod
+    def _by_field(cls, positional: tuple[Any, ...], keywords: dict[str, Any]) -> dict[str, Any]:
+        """The constructor's arguments under the names of the fields."""
+        return spec_arguments(cls, positional, keywords)
 
     @model_validator(mode="before")
     @classmethod
@@ -123,7 +138,7 @@ class Spec(BaseModel, metaclass=_SpecType):
 
     def _as_call(self) -> Call:
         """The call that `repr` and `str` show."""
-        return Call(type(self).__name__, keyword_texts(type(self), dict(non_default_fields(self))))
+        return Call(public_name(type(self)), keyword_texts(type(self), dict(non_default_fields(self))))
 
     def __repr__(self) -> str:
         return super().__repr__() if FULL_TEXT.get() else str(self._as_call())
@@ -550,6 +565,8 @@ def lookup(slot: str, name: Any) -> type[Part]:
     if found is None and key.startswith(BUILT_IN):   # no user's class has the name in this process
         found = _built_in(slot, key.removeprefix(BUILT_IN))
     if found is None:
+        found = _under_alias(slot, key)
+    if found is None:
         shelf = _choices(slot)
         near = difflib.get_close_matches(key, shelf, 1, cutoff=0.7)   # at the default, "fedavg" is close to "flag"
         hint = part_hint(slot, key) or (f"did you mean {near[0]!r}?" if near else "for a published method use "
@@ -557,6 +574,14 @@ def lookup(slot: str, name: Any) -> type[Part]:
         raise PydanticCustomError("worded", "must be one of {names}; {hint}",
                                   {"names": ", ".join(sorted(shelf)), "hint": hint})
     return found
+
+
+def _under_alias(slot: str, key: str) -> type[Part] | None:
+    """The built-in part that has this public name, as in "central_dp", or this name in American spelling."""
+    for name, entry in index.SLOTS.get(slot, {}).items():
+        if PUBLIC_NAMES.get(entry.class_name, "").lower() == key.replace("_", "") or name == our_spelling(key):
+            return _built_in(slot, name)
+    return None
 
 
 def _built_in(slot: str, name: str) -> type[Part] | None:
@@ -583,6 +608,8 @@ def slot(base: type[Part]):
                     return wrapped
             except BadInput as error:
                 raise PydanticCustomError("worded", "cannot be used: {text}", {"text": str(error)}) from None
+            if advice := misplaced_hint(value):
+                raise PydanticCustomError("worded", "{text}", {"text": advice})
             raise PydanticCustomError(
                 "worded", "is not a valid {slot} part; expected a part, a name, or a dict whose \"part\" is "
                 "one of {names}", {"slot": base.slot, "names": ", ".join(_choices(base.slot))})
@@ -591,6 +618,8 @@ def slot(base: type[Part]):
             if not str(value["part"]).startswith(BUILT_IN) and (built_in := _built_in(base.slot, cls.name)):
                 cls = saved.choose(built_in, None if cls is built_in else cls, fields)
             fields = cls.earlier_defaults | fields
+        else:
+            fields = cls._by_field((), fields)
         try:
             return cls.model_validate(fields, context=saved)
         except ValidationError as error:
@@ -602,7 +631,7 @@ def slot(base: type[Part]):
 def slots(base: type[Part]):
     """The type of a field that holds several parts of a slot: a list of them, or just one."""
     return Annotated[tuple[slot(base), ...],
-                     BeforeValidator(lambda v: (v,) if isinstance(v, (str, dict, Part)) or callable(v) else v)]
+                     BeforeValidator(lambda v: (v,) if isinstance(v, (str, dict, Spec)) or callable(v) else v)]
 
 
 def worded(cls: type[Spec], error: ValidationError) -> ValidationError:
@@ -620,12 +649,12 @@ def worded(cls: type[Spec], error: ValidationError) -> ValidationError:
     return ValidationError.from_exception_data(cls.__name__, list(lines.values()))
 
 
-def bad_input(error: ValidationError) -> BadInput:
-    """One sentence a wrong field: its path, its value, what is allowed, the way out."""
+def bad_input(error: ValidationError, cls: type[Spec] = Spec) -> BadInput:
+    """One sentence a wrong field of `cls`: its path, its value, what is allowed, the way out."""
     lines, problems = [], list[Problem]()
     for line in error.errors(include_url=False):
         path = ".".join(str(step) for step in line["loc"])
-        lines.append(f"{path}{_shown(line['input'])} {line['msg']}".strip())
+        lines.append(f"{public_path(public_field(cls, path))}{_shown(line['input'])} {line['msg']}".strip())
         problems += line.get("ctx", {}).get("problems") or [Problem(lines[-1], paths=path)]
     # A list of choices is long, so several wrong items of one list share it.
     choices = ["".join(re.findall(r"(?<=one of )[^;]{100,}", line)) for line in lines]

@@ -1,14 +1,16 @@
-"""What Flower, scikit-learn, Opacus, PyTorch and papers call our settings, and the code to write instead."""
+"""For a name from Flower, scikit-learn, Opacus, PyTorch or papers that a call refuses, the code to write instead."""
 
 from __future__ import annotations
 
-import tomllib
 from collections.abc import Callable, Container
 from contextlib import suppress
-from pathlib import Path
 from typing import Any
 
-_TABLE = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+from torch.optim import SGD, Adam, AdamW, Optimizer
+
+from .aliases import TABLE as _TABLE
+from .aliases import our_spelling, public_path
+
 _METHODS, _PART_NAMES = _TABLE["methods"], _TABLE["part_names"]
 # Our value as code, for the keywords whose value means something else there.
 _VALUES: dict[str, Callable[[Any], str]] = {
@@ -16,20 +18,19 @@ _VALUES: dict[str, Callable[[Any], str]] = {
     "verbose": lambda level: str(bool(level)),
     "num_clients_to_keep": lambda count: str(max(count, 1)),
     "betas": lambda pair: f"{pair[0]}, beta2={pair[1]}",
-    "hidden_layer_sizes": lambda width: f"({width:d},)",
     "config": lambda config: str(config.num_rounds),
-    "optimizer": lambda made: f"fl.{type(made).__name__}(" + ", ".join(
-        f"{key}={made.defaults[key]}" for key in ("lr", "momentum", "weight_decay") if key in made.defaults) + ")",
+    **dict.fromkeys(("bits", "num_bits"), lambda bits: str(max(1, 2 ** (bits - 1) - 1))),   # one bit is the sign
     **dict.fromkeys(("n_jobs", "num_workers"), lambda count: str(max(count, 1) if count >= 0 else None)),
-    **dict.fromkeys(("fraction_evaluate", "fraction_eval"),
+    **dict.fromkeys(("fraction_evaluate", "fraction_eval", "fraction_fit", "fraction_train"),
                     lambda share: f"max(1, int({share:g} * experiment.stated_clients))"),
 }
 
 
 def paths_called(name: str) -> list[str]:
     """Our settings that have this name, here or elsewhere, the likeliest first."""
-    name = name.lower().replace("-", "_")   # Flower's run config has hyphens
-    return [path for path, others in _TABLE["keywords"].items() if name in (path.split(".")[-1], *others.split())]
+    name = our_spelling(name.lower().replace("-", "_"))   # Flower's run config has hyphens
+    entries = (*_TABLE["keywords"].items(), *_TABLE["near"].items())
+    return [*dict.fromkeys(path for path, others in entries if name in (path.split(".")[-1], *others.split()))]
 
 
 def keyword_hint(name: str, value: Any, own: Container[str], elsewhere: bool = True) -> str:
@@ -49,8 +50,10 @@ def keyword_hint(name: str, value: Any, own: Container[str], elsewhere: bool = T
     code, paths = repr(value) if literal else "...", paths_called(name) or [name] * ("." in name)
     with suppress(KeyError, TypeError, ValueError, AttributeError, IndexError):   # it needs no conversion, or has none
         code = _VALUES[name](value)
-    for *_, slot, field in (f".{path}".split(".") for path in paths):
+    for path in paths:
+        *_, slot, field = f".{path}".split(".")
         if f"{slot}.{field}" in own or field in own:
+            field = public_path(path).rpartition(".")[2]
             return f"here it is called {field!r}; use {field}={code}"
     if not elsewhere:
         return ""
@@ -58,14 +61,15 @@ def keyword_hint(name: str, value: Any, own: Container[str], elsewhere: bool = T
         taker = "fl.run or fl.sweep" if paths[0].startswith("run.") else "a reader such as fl.from_frame"
         return f"give {paths[0].partition('.')[2]}={code} to {taker}"
     advice = [text.format(code) for names, text in _TABLE["advice"].items() if name in names.split()]
-    return ", or ".join(advice or (f"set {path}, as in experiment.changed({_change(path, code)})" for path in paths))
+    ways = (f"set {public_path(path)}, as in experiment.changed({_change(path, code)})" for path in paths)
+    return ", or ".join(advice or ways)
 
 
 def _change(path: str, code: str) -> str:
     for change, paths in _TABLE["parts"].items():
         if path in paths.split():
-            return change.format(f"{path.rpartition('.')[2]}={code}")
-    return f"**{{{path!r}: {code}}}" if "." in path else f"{path}={code}"
+            return change.format(f"{public_path(path).rpartition('.')[2]}={code}")
+    return f"{path.replace('.', '__')}={code}"
 
 
 def missing_attribute(module: str, name: str) -> AttributeError:
@@ -87,3 +91,16 @@ def part_hint(slot: str, name: str) -> str:
         return f"for {label} use {setting}" + (f", or start from fl.recipe({recipe!r})" if recipe else "")
     ours = next((part for part, others in _PART_NAMES.get(slot, {}).items() if key in others.split()), None)
     return f"did you mean {ours!r}?" if ours else ""
+
+
+def misplaced_hint(value: Any) -> str:
+    """What to do with a whole method, or one of PyTorch's optimisers, that was given as a part; "" for other values."""
+    if advice := getattr(value, "_advice_in_slot", ""):
+        return advice
+    if not isinstance(value, Optimizer):
+        return ""
+    names = [name for name in ("lr", "momentum", "weight_decay") if name in value.defaults]
+    settings = ", ".join(f"{name}={value.defaults[name]}" for name in names)
+    if type(value) in (SGD, Adam, AdamW):
+        return f"is bound to one model, but each client needs its own; use local=fl.{type(value).__name__}({settings})"
+    return "is bound to one model; create it in a function train(model, loader, client), and pass that as local"

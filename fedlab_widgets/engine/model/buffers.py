@@ -104,7 +104,7 @@ def incompatibilities(plan: Plan) -> Iterator[str]:
                       fix if pretrained else f"{fix}, or freeze these layers in eval mode", "local")
     elif plan.shared_buffers.width and (protection := _protection(plan)):
         yield Problem(f"{model}, which would reach the server unprotected by {protection}",
-                      f"{fix}, or keep them local with distribute=fl.KeepLayers(layers=['@norm'])")
+                      f"{fix}, or keep them local with distribute=fl.LocalLayers(layers=['@norm'])")
 
 
 def notices(plan: Plan) -> Iterator[str]:

@@ -313,7 +313,7 @@ class FedPAQ(Algorithm):
 class FedBuff(Algorithm):
     """Asynchronous training that aggregates a buffer of updates and discounts stale ones.
 
-    Client speeds belong to the setting, so set them, as in `schedule=fl.Lockstep(spread=0.8)`.
+    Client speeds belong to the setting, so set them, as in `schedule=fl.Synchronous(spread=0.8)`.
 
     Source: Nguyen et al. (2022).
     """

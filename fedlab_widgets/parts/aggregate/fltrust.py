@@ -56,7 +56,7 @@ class FLTrust(Aggregate):
                           "set schedule.sampler to full and schedule.dropout to 0", "schedule.sampler")
         if self.trusted in plan.liars.tolist():
             yield Problem(f"aggregate: fltrust trusts client {self.trusted}, which is malicious",
-                          "set trusted to an honest client, or list the malicious clients by ID in attack.liars")
+                          "set trusted to an honest client, or list the malicious clients by ID in attack.malicious")
 
     def phrase(self):
         return (

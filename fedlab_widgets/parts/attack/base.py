@@ -5,7 +5,7 @@ from __future__ import annotations
 import warnings
 from collections.abc import Iterable, Sequence
 from numbers import Integral
-from typing import Annotated, Any, ClassVar
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
 from pydantic import Field, ValidationInfo, field_validator
 from pydantic_core import PydanticCustomError
@@ -53,6 +53,14 @@ class Attack(LegacyAttack):
         description="number of malicious clients, chosen by the seed; instead of a fraction or IDs")
     alternatives: ClassVar[Any] = _FractionOrCount()
 
+    if TYPE_CHECKING:
+        @property
+        def malicious(self) -> float | tuple[int, ...] | None: ...
+    else:
+        def __getattr__(self, name):
+            # As a member of the class, `malicious` would clash with a user's setting of that name.
+            return self.liars if name == "malicious" else super().__getattr__(name)
+
     @field_validator("liars", mode="before")
     @classmethod
     def _not_a_count(cls, value: Any, info: ValidationInfo) -> Any:
@@ -63,8 +71,8 @@ class Attack(LegacyAttack):
             raise PydanticCustomError("worded", "must be a fraction from 0 to 1, or a list of client IDs; for that "
                                       "many malicious clients, set malicious_count={count}", {"count": int(value)})
         if int(value) == 1 and not isinstance(info.context, SavedSpec):
-            warnings.warn("liars=1 is a fraction, so all clients are malicious; write malicious_count=1 for one "
-                          "client, or liars=1.0 for all", stacklevel=4)
+            warnings.warn("malicious=1 is a fraction, so all clients are malicious; write malicious_count=1 for one "
+                          "client, or malicious=1.0 for all", stacklevel=4)
         return value
 
     def remarks(self, plan: Any) -> Iterable[str]:
@@ -73,14 +81,14 @@ class Attack(LegacyAttack):
             return
         named, count = self.liars if isinstance(self.liars, tuple) else (), len(plan.world.eligible)
         if idle := sorted(set(named) - set(plan.liars.tolist())):
-            yield (f"attack.liars lists clients that never participate ({listed(map(str, idle))}), so they cannot "
+            yield (f"attack.malicious lists clients that never participate ({listed(map(str, idle))}), so they cannot "
                    "attack; add them to schedule.clients, or list others")
         elif not named and self.liars and not len(plan.liars):
-            yield (f"attack.liars = {self.liars:g} of {count} clients rounds to zero, so no client is malicious; set "
-                   f"it to {1 / count:.2g} or more")
+            yield (f"attack.malicious = {self.liars:g} of {count} clients rounds to zero, so no client is malicious; "
+                   f"set it to {1 / count:.2g} or more")
         if self.liars is not None and self.malicious_count not in (None, len(plan.liars)):
-            yield (f"attack.liars = {self.liars} decides who is malicious; to use attack.malicious_count instead, set "
-                   "attack.liars to None")
+            yield (f"attack.malicious = {self.liars} decides who is malicious; to use attack.malicious_count instead, "
+                   "set attack.malicious to None")
 
     def poison(self, x: Tensor, y: Tensor, bad: Tensor, keys: Tensor, labels: int) -> tuple[Tensor, Tensor]:
         """Poison a training batch. Honest clients' data must be returned unchanged.

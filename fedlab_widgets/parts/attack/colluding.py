@@ -46,7 +46,7 @@ class Colluding(Attack):
     def problems_with_data(self, plan):
         if len(plan.liars) == len(plan.world.eligible):
             yield Problem(f"attack: {self.name} needs honest updates, but all {len(plan.liars)} clients are malicious",
-                          "reduce attack.liars")
+                          "reduce attack.malicious")
 
 
 def deviation(honest: Tensor) -> Tensor:

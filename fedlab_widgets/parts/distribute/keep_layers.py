@@ -52,7 +52,7 @@ class KeepLayers(Distribute):
         idle = (1 - plan.participation.rate) ** plan.experiment.rounds
         if not self.shares_weights and plan.world.clients > 1 and idle > 0.1:
             yield Problem(f"about {idle:.0%} of the clients are never sampled, and are scored with an untrained model",
-                          "let all clients take part, with schedule=fl.Lockstep()", "schedule")
+                          "let all clients take part, with schedule=fl.Synchronous()", "schedule")
 
     def phrase(self):
         if self.layers == ("*",):

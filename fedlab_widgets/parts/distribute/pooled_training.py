@@ -30,7 +30,7 @@ class PooledTraining(KeepLayers):
         if (rate := plan.participation.rate) < 1:
             yield Problem(
                 f"with this schedule, centralised training takes place in only {rate:.0%} of the rounds",
-                "set schedule to fl.Lockstep() for this baseline",
+                "set schedule to fl.Synchronous() for this baseline",
                 "schedule",
             )
 

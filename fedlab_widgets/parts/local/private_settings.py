@@ -37,6 +37,7 @@ def with_noise(optimiser: Optimiser, privacy: dict[str, Any]) -> PrivateSGD:
             f"eps = {privacy['eps']!r} is Adam's constant, not the privacy budget; use private(epsilon=...), or set "
             "eps on the optimiser"
         )
+    privacy = PrivateSGD._by_field((), privacy)
     stated = vars(type(optimiser)).get("_private_fields")  # not inherited, since a subclass may step otherwise
     if stated is None:
         raise BadInput(

@@ -82,9 +82,9 @@ class PrivateSGD(Optimiser):
 
     With `shared_by=h`, each client takes one step with all its samples and adds 1 / h of the noise's variance, so that
     the sum over any h clients has all of it. Epsilon and `noise_multiplier` then refer to that sum, and rounds with
-    fewer clients are discarded. The server is trusted, unless `encode=fl.SecureSum()` shows it only the sum. "auto"
-    counts the clients that nearly every opened round has. It needs plain SGD, the mean, exact updates, and each
-    person at one client.
+    fewer clients are discarded. The server is trusted, unless `encode=fl.SecureAggregation()` shows it only the
+    sum. "auto" counts the clients that nearly every opened round has. It needs plain SGD, the mean, exact updates, and
+    each person at one client.
 
     Raises BadInput if the model uses BatchNorm, a sample is used more than once, the partition transforms samples with
     each other's statistics, a correction reads samples, or a fairness method sends undeclared statistics or lets one

@@ -364,7 +364,7 @@ class HuggingFace(Net):
         nets: list[Any] = [each for each in parts_in(plan.experiment) if each.slot == "net"]
         if self.quantisation != "none" and all(net.frozen_base != self for net in nets):
             yield Problem(f"net.quantisation = {self.quantisation!r} gives weights that cannot be trained",
-                          "wrap the model in an adapter, as in fl.Lora(of=...), or set it to 'none'", "net")
+                          "wrap the model in an adapter, as in fl.LoRA(of=...), or set it to 'none'", "net")
         task, x = plan.experiment.task, plan.world.data.x
         if x.dim() == 1:   # texts, which `warm` has checked
             return

@@ -5,12 +5,13 @@ from pydantic import Field, field_validator
 
 from ...compat.legacy import participation_of
 from ...core.random import seeds
+from ...core.spec.aliases import renamed
 from ...core.spec.part import part, slot
 from ...core.spec.problem import Problem
 from ...core.types import Cohort, Memory
 from .base import Sampler, Schedule
 from .participation import Participation, Unseen, may_train, training_clients
-from .samplers import Full
+from .samplers import Fixed, Full
 from .virtual_clock import Slow, SlowFactor, Spread, longest, work
 
 
@@ -88,6 +89,13 @@ class Lockstep(Schedule):
                         torch.full_like(ids, state.round), len(asked), state.time + longest(world, self, ids),
                         asked=asked, work=work(world, self, ids))
         return cohort, Memory()
+
+    @classmethod
+    def _by_field(cls, positional, keywords):
+        count = "clients_per_round"
+        if count in keywords and count not in cls.model_fields:
+            keywords = renamed(keywords | {count: Fixed(m=keywords[count])}, {count: "sampler"})
+        return super()._by_field(positional, keywords)
 
     def phrase(self):
         lost = f"; each sampled client dropped out with probability {self.dropout:g}" if self.dropout else ""

@@ -65,7 +65,7 @@ class AttackEdges(Topology):
         last = list(plan.world.eligible)[first:]
         if len(plan.liars) and plan.liars.tolist() != last:
             yield (f"aggregate.topology attaches clients {last[0]} to {last[-1]} as Sybils, but the malicious clients "
-                   "differ from these; list the Sybils in attack.liars")
+                   "differ from these; list the Sybils in attack.malicious")
 
     def phrase(self) -> str:
         return (f"{self.of.phrase()}, except for {self.made_up:,} Sybils, each linked to {self.links:,} of them "

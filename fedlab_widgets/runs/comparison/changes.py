@@ -98,7 +98,7 @@ def edited_fields(method: CoreMethod, recipe: Experiment | None = None) -> Itera
 
     Without a recipe, or if that has no such part, the method's and then the part's defaults count.
 
-    >>> method = core_method(Experiment().changed(**{"local.correct": {"name": "proximal", "mu": 1}}))
+    >>> method = core_method(Experiment().changed(**{"local.correct": {"part": "proximal", "mu": 1}}))
     >>> [fields for _, fields in edited_fields(method)]
     [['mu']]
     """

@@ -102,7 +102,7 @@ def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:
     net = model.net
     if (inner := language_model(net)) and inner.quantisation:
         raise BadInput("a model with net.of.quantisation can be exported only as a peft adapter, which this one is "
-                       "not; use run.model(), or train fl.Lora on a text task")
+                       "not; use run.model(), or train fl.LoRA on a text task")
     x = _example(model) if is_tokenised(model.task) and not model.backbone else as_model_input(net, _example(model))
     predictor, x = Predictor(model, x), x.value if isinstance(x, Inputs) else x
     about = {"dtype": map_tensors(lambda t: str(t.dtype).removeprefix("torch."), x), "schema": model.schema}

@@ -220,7 +220,7 @@ def epsilon(run: StoredRun, x: str = "rounds") -> Plot:
     """The privacy spent so far."""
     spent = guarantee(run)
     if spent is None:
-        raise BadInput(f"{run.path} has no privacy mechanism with an epsilon; run it with privatise=fl.Gaussian(), or "
+        raise BadInput(f"{run.path} has no privacy mechanism with an epsilon; run it with privatise=fl.CentralDP(), or "
                        "start from fl.recipe(\"dp-fedavg\")")
     if spent.epsilon == math.inf:
         raise BadInput(f"{run.path} has an infinite epsilon, because no noise was added")

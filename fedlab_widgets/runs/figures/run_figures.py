@@ -36,7 +36,8 @@ def figure(run, name: str, x: str = "rounds", round: int | None = None) -> Figur
     Raises BadInput for an unknown name, an axis that the figure does not have, and a run without what it shows.
     """
     if name not in DRAWERS and name not in run.views:
-        raise BadInput(f"figure = {name!r} must be one of {', '.join([*DRAWERS, *run.views])}")
+        raise BadInput(f"figure = {name!r} must be one of {', '.join([*DRAWERS, *run.views])}; for a column of the "
+                       "history, use run.plot")
     of_a_round = name in OF_A_ROUND and name not in run.views   # a method may have a view of that name
     if round is not None and not of_a_round:
         raise BadInput(f"round = {round!r} does not apply to the figure {name}; omit it, or draw round or path")

@@ -29,7 +29,7 @@ def client_epsilons(run) -> pd.DataFrame:
     With `local=fl.PrivateSGD()`, epsilon protects any one sample of the client, with Poisson sampling at rate
     q_k = batch / n_k over all its local steps, and includes any fairness statistics. It is an upper bound from a coarse
     privacy loss distribution (within 0.5% in the cases checked); if more than 100 clients need different accountants,
-    q_k is rounded up by at most 2%. With `privatise=fl.LocalNoise()`, it protects all data of the client.
+    q_k is rounded up by at most 2%. With `privatise=fl.LocalDP()`, it protects all data of the client.
 
     The guarantee holds against the server, so client sampling gives no amplification. A client is charged for the
     rounds in which it participated, or could have if cohorts of more than 1000 were not recorded. Clients' data are
@@ -61,7 +61,7 @@ def client_epsilons(run) -> pd.DataFrame:
     if not (per_sample or isinstance(e.privatise, LocalNoise)):
         raise BadInput(f"{run.path} has no per-client privacy accounting: it has local = {e.local.name} and privatise "
                        f"= {e.privatise.name if e.privatise else 'none'}; run it with local=fl.PrivateSGD() or "
-                       "privatise=fl.LocalNoise()")
+                       "privatise=fl.LocalDP()")
     if not len(table):
         raise BadInput(f"{run.path} has not started yet; resume it first")
     ended = [event for event in run.events if isinstance(event, RoundEnded)]

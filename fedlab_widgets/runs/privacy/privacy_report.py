@@ -165,7 +165,7 @@ def privacy_report(source: Experiment | Run, events: Sequence[Event] | None = No
 
     Example:
         >>> import fedlab_widgets as fl
-        >>> e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), privatise=fl.LocalNoise())
+        >>> e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), privatise=fl.LocalDP())
         >>> [(entry.kind, entry.covered) for entry in privacy_report(e).disclosures][:3]
         [('update', 'yes'), ('participation', 'no'), ('sample count', 'no')]
     """

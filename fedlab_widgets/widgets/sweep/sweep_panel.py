@@ -28,6 +28,7 @@ from ...parts.attack.backdoor import Backdoor
 from ...runs.report.run_metrics import NO_METRICS, column_of, in_order
 from ...studies.attack_success import attack_success
 from ...studies.sweep import Grid, Read, Sweep
+from ...studies.sweep_aliases import with_our_paths
 from ...studies.sweep_marks import described, shared_setting
 from ...studies.sweep_tuning import Search, tuned_paths
 from ..kit.explain import explained, files
@@ -87,6 +88,7 @@ class SweepPanel(w.VBox):
     def __init__(self, experiment: Experiment, changes: Mapping[str, Any], seeds: int = 3,
                  out: str | Path | None = None, *, executor: Executor | None = None, device: str | None = None,
                  workers: int | None = None, tune: Mapping[str, Any] | None = None, tune_seeds: int | None = None):
+        experiment, changes, tune = with_our_paths(experiment, changes, tune)
         self._grid_of = partial(Grid.of, experiment, changes, seeds, out, executor, device, workers)
         grid = self._grid_of(tuned_paths(tune))
         search = Search.of(grid, tune, tune_seeds)

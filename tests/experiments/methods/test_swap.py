@@ -10,6 +10,7 @@ import torch
 from torch.utils.data import DataLoader, TensorDataset
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.spec.aliases import public_name
 from fedlab_widgets.experiments.methods.named import NAMED
 from fedlab_widgets.experiments.methods.recipes import recipe_changes
 from fedlab_widgets.experiments.methods.swap import separate
@@ -67,7 +68,7 @@ def test_every_recipe_is_its_method_on_its_setting():
 @pytest.mark.parametrize("cls", NAMED)
 def test_a_named_method_is_its_recipes(cls):
     method = fl.recipe(cls.recipe).method
-    assert method == cls() and type(method) is cls is getattr(fl, cls.__name__) and cls.__name__ in dir(fl)
+    assert method == cls() and type(method) is cls is getattr(fl, cls.__name__) and public_name(cls) in dir(fl)
     assert cls().label == BOOK[cls.recipe].label and pickle.loads(pickle.dumps(method)) == method
     assert cls in (fl.LocalOnly, fl.Centralised) or re.search(r"Source: .*\d{4}", cls.__doc__, re.S)
 

@@ -54,11 +54,11 @@ def test_lying_marks_the_right_clients(line):
 
 
 def test_a_liar_who_is_no_client_is_refused(line):
-    with pytest.raises(fl.BadInput, match="attack.liars = 10 is not a valid client ID"):
+    with pytest.raises(fl.BadInput, match="attack.malicious = 10 is not a valid client ID"):
         line(TEN, attack=fl.SignFlip(liars=(3, 10)))
 
 
 @pytest.mark.parametrize("liars", [1.5, -0.1, (-1,)])
 def test_liars_out_of_range_are_refused(liars):
-    with pytest.raises(fl.BadInput, match="liars"):
+    with pytest.raises(fl.BadInput, match="malicious"):
         fl.SignFlip(liars=liars)

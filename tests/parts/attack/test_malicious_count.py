@@ -40,7 +40,7 @@ def test_count_is_limited_to_participating_clients():
 
 @pytest.mark.filterwarnings("error::UserWarning")
 def test_only_a_written_integer_one_warns():
-    with pytest.warns(UserWarning, match="malicious_count=1.*liars=1.0") as caught:
+    with pytest.warns(UserWarning, match="malicious_count=1.*malicious=1.0") as caught:
         attack = fl.SignFlip(liars=1)
     assert [each.filename for each in caught] == [__file__]
     assert attack == fl.SignFlip(liars=1.0)

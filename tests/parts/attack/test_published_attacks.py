@@ -255,7 +255,7 @@ def test_the_interval_by_hand():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part, said", [
-    (a.ALIE(liars=1.0), "all 2 clients are malicious; reduce attack.liars"),
+    (a.ALIE(liars=1.0), "all 2 clients are malicious; reduce attack.malicious"),
     (a.MinSum(liars=(0, 1)), "min_sum needs honest updates"),
     (a.Backdoor(target=3), r"attack.target = 3 is not a valid label; valid labels are 0 \(0\) to 2"),
     (a.Backdoor(size=2), r"attack.size = 2 is larger than a sample \(1\); set it to 1 or less"),

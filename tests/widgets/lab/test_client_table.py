@@ -293,7 +293,7 @@ def test_by_group_without_groups_says_that_its_skew_does_nothing(partition):
 def test_a_tick_that_would_name_a_crowd_is_refused_with_the_way_out():
     w = Wired(fl.Experiment(partition=fl.IID(clients=NAMED + 2)))
     said = w.send("part", 3, False)
-    assert "At most 10,000 clients" in said and "participation" in said and "fl.Lockstep" in said
+    assert "At most 10,000 clients" in said and "participation" in said and "fl.Synchronous" in said
     assert not w.asked and w.e.schedule.clients is None and w.table.table["rows"][3][PART]
     w.form.host.submit("attack", {"part": "sign_flip", "liars": 1.0})
     assert "At most 10,000 malicious" in w.send("liar", 3, False) and w.e.attack.liars == 1.0

@@ -19,6 +19,7 @@ from ....core.data.client_data import Data
 from ....core.errors import BadInput, DiskProblem
 from ....core.files import put_in_place, settle
 from ....core.machine import memory
+from ....core.spec.aliases import public_name
 from ....core.text import size
 from ....readers.cache_folder import cache_folder
 from ....readers.download_sources import DOWNLOADING, Progress, Unreachable
@@ -79,7 +80,7 @@ class Downloadable(NamedDataset):
 
         Example:
             >>> import fedlab_widgets as fl
-            >>> experiment = fl.Experiment(task=fl.Cifar10().download(), net=fl.CNN())   # doctest: +SKIP
+            >>> experiment = fl.Experiment(task=fl.CIFAR10().download(), net=fl.CNN())   # doctest: +SKIP
         """
         if self.available and not force:
             return self
@@ -129,7 +130,7 @@ class Downloadable(NamedDataset):
             raise BadInput(f"task = {self.name} needs {size(needed)} of memory, and {size(free)} are free. {way_out}.")
 
     def _call(self, arguments: str = "") -> str:
-        return f"fl.{type(self).__name__}().download({arguments})"
+        return f"fl.{public_name(type(self))}().download({arguments})"
 
     def _repr_html_(self) -> str | None:
         if self.available:

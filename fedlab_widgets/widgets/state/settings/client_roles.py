@@ -77,7 +77,7 @@ def with_inclusion(e: Experiment, clients: int, client: int, wanted: bool) -> Ro
         raise BadInput(translate("At least one client must participate."))
     if MAX_IDS < selected.sum() < clients:
         raise BadInput(translate("At most {n:,} clients can be selected one by one. Reduce the participation instead, "
-                                 "or use fl.Lockstep(clients=(0, 1, 2)).", n=MAX_IDS))
+                                 "or use fl.Synchronous(clients=(0, 1, 2)).", n=MAX_IDS))
     return {"excluded": ids(~selected)}
 
 
@@ -87,7 +87,7 @@ def with_malice(e: Experiment, clients: int, client: int, wanted: bool) -> Roles
     selected[client] = wanted
     if selected.sum() > MAX_IDS:
         raise BadInput(translate("At most {n:,} malicious clients can be selected one by one. Set their share instead, "
-                                 "or use fl.SignFlip(liars=(0, 1, 2)).", n=MAX_IDS))
+                                 "or use fl.SignFlip(malicious=(0, 1, 2)).", n=MAX_IDS))
     return {"attackers": ids(selected)}
 
 

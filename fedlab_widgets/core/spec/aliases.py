@@ -1,0 +1,147 @@
+"""The other names under which classes, fields and arguments are accepted, and the one name that users are shown.
+
+A field is written as "slot.name", or as "name" if its class has no slot. A name that exists is never an alias, so a
+user's own part may have a field called `batch_size`.
+"""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from collections.abc import Collection, Mapping
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+from ..errors import BadInput
+from ..imports import PACKAGE
+
+TABLE = tomllib.loads(Path(__file__).with_name("synonyms.toml").read_text(encoding="utf-8"))
+PUBLIC_NAMES: dict[str, str] = TABLE["classes"]
+_SOURCE_NAMES = {public: name for name, public in PUBLIC_NAMES.items()}
+_AMERICAN = re.compile("|".join(TABLE["spellings"]), re.IGNORECASE)
+
+
+class UnknownKeyword(BadInput, TypeError):
+    """Also a TypeError, which is what Python raises for a call with the wrong arguments."""
+
+
+def our_spelling(name: str) -> str:
+    """
+    >>> our_spelling("NearestNeighborMixing"), our_spelling("base_optimizer")
+    ('NearestNeighbourMixing', 'base_optimiser')
+    """
+    return _AMERICAN.sub(lambda stem: stem[0][0] + TABLE["spellings"][stem[0].lower()][1:], name)
+
+
+def source_name(name: str) -> str:
+    """The name in the source of the class that a user asks for.
+
+    >>> source_name("CentralDP"), source_name("Quantize"), source_name("Krum")
+    ('Gaussian', 'Quantise', 'Krum')
+    """
+    return _SOURCE_NAMES.get(name) or our_spelling(name)
+
+
+def public_name(cls: type) -> str:
+    """The name of a class in messages and generated code."""
+    return PUBLIC_NAMES.get(cls.__name__, cls.__name__) if _is_built_in(cls) else cls.__name__
+
+
+def public_field(cls: Any, name: str) -> str:
+    """The name of a spec's field in messages and generated code."""
+    public = TABLE["fields"].get(f"{getattr(cls, 'slot', '')}.{name}", name)
+    return name if public in cls.model_fields else public
+
+
+def public_path(path: str) -> str:
+    """The same for a dotted path from an experiment.
+
+    >>> public_path("attack.liars")
+    'attack.malicious'
+    """
+    return f"{path.rpartition('.')[0]}.{TABLE['fields'][path]}" if path in TABLE["fields"] else path
+
+
+@lru_cache(maxsize=4096)
+def exact_paths(name: str) -> tuple[str, ...]:
+    """The settings for which this name is an exact synonym, the likeliest first."""
+    return tuple(path for path, others in TABLE["keywords"].items() if our_spelling(name) in others.split())
+
+
+def may_be_alias(name: Any) -> bool:
+    return isinstance(name, str) and bool(exact_paths(name) or _AMERICAN.search(name))
+
+
+def fields_with_slots(cls: Any) -> list[str]:
+    """A spec's fields. A named method's argument stands for a field of one of its parts, and says in which slot."""
+    slot = getattr(cls, "slot", None) or vars(cls).get("_path", "")
+    fields = []
+    for name, field in cls.model_fields.items():
+        extra = field.json_schema_extra if isinstance(field.json_schema_extra, dict) else {}
+        fields.append(f"{extra.get('slot', slot)}.{name}".lstrip("."))
+    return fields
+
+
+def field_called(name: str, fields: Collection[str]) -> str:
+    """The field that a keyword stands for, without its slot; the keyword itself if there is none.
+
+    >>> field_called("eta", ["server.lr"]), field_called("eta", ["local.lr"])
+    ('lr', 'eta')
+    """
+    names = {field.rpartition(".")[2] for field in fields}
+    if name in names:
+        return name
+    if our_spelling(name) in names:
+        return our_spelling(name)
+    for path in exact_paths(name):
+        steps = path.split(".")
+        if ".".join(steps[-2:]) in fields:
+            return steps[-1]
+    return name
+
+
+def our_keywords(keywords: Mapping[str, Any], fields: Collection[str]) -> dict[str, Any]:
+    """The keywords of a call, each under the name of its field."""
+    return renamed(keywords, {name: field_called(name, fields) for name in keywords if may_be_alias(name)})
+
+
+def renamed(values: Mapping[str, Any], names: Mapping[str, str]) -> dict[str, Any]:
+    """Replace some keys, in their order. Raises BadInput if two keys become one."""
+    given: dict[str, str] = {}
+    for key in values:
+        name = names.get(key, key)
+        if name in given:
+            raise UnknownKeyword(f"{given[name]} and {key} name the same setting; give only one of them")
+        given[name] = key
+    return {name: values[key] for name, key in given.items()}
+
+
+def main_field(cls: Any) -> str:
+    """The field that a spec takes by position; "" if there is none."""
+    if len(cls.model_fields) == 1:
+        return next(iter(cls.model_fields))
+    owners = {getattr(cls, "slot", ""), cls.__name__} if _is_built_in(cls) else set()
+    return next((name for name, classes in TABLE["positional"].items() if owners & {*classes.split()}), "")
+
+
+def spec_arguments(cls: Any, positional: tuple[Any, ...], keywords: dict[str, Any]) -> dict[str, Any]:
+    """The arguments of a spec's constructor, by field."""
+    takes_any_keyword = cls.model_config.get("extra") == "allow"  # those of a user's function
+    if any(map(may_be_alias, keywords)) and not takes_any_keyword:
+        keywords = our_keywords(keywords, fields_with_slots(cls))
+    if not positional:
+        return keywords
+    main = main_field(cls)
+    if not main or len(positional) > 1:
+        allowed = f"only {public_field(cls, main)}" if main else "no argument"
+        names = ", ".join(public_field(cls, name) for name in cls._arguments())
+        advice = f"; pass values by name, choosing from {names}" if names else ""
+        raise UnknownKeyword(f"{public_name(cls)} takes {allowed} by position{advice}")
+    if main in keywords:
+        raise UnknownKeyword(f"{public_field(cls, main)} is given both by position and by name; give it only once")
+    return {main: positional[0], **keywords}
+
+
+def _is_built_in(cls: type) -> bool:
+    return cls.__module__.partition(".")[0] == PACKAGE

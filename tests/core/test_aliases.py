@@ -1,0 +1,179 @@
+"""Exact synonyms, other spellings and positional arguments give the very value that our own names give."""
+
+import json
+
+import numpy as np
+import pandas as pd
+import pytest
+import torch
+
+import fedlab_widgets as fl
+from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES, TABLE, main_field, public_field
+
+from ..api.constructor_stubs import aliases_of, american
+
+QUICK = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), net=fl.Logistic(), rounds=2)
+FRAME = pd.DataFrame({"a": np.linspace(-1, 1, 40), "g": [*"uuvv"] * 10, "out": [0, 1] * 20})
+SAMPLES_TWO = fl.Lockstep(sampler=fl.Fixed(m=2))
+
+
+@pytest.mark.parametrize("name, public", PUBLIC_NAMES.items())
+def test_a_class_has_two_names_and_shows_one(name, public):
+    cls = getattr(fl, name)
+    assert getattr(fl, public) is cls and cls.__name__ == name
+    assert repr(cls()).startswith(f"{public}(")
+    if slot := getattr(cls, "slot", ""):
+        assert json.loads(cls().model_dump_json())["part"] == cls.name
+        assert fl.catalogue(slot)[cls.name] is cls
+
+
+@pytest.mark.parametrize(
+    "theirs, ours",
+    [
+        ("fl.SGD(batch_size=16, learning_rate=0.3)", "fl.SGD(batch=16, lr=0.3)"),
+        ("fl.Adam(local_epochs=2)", "fl.Adam(epochs=2)"),
+        ("fl.FedAdam(eta=0.3, beta_1=0.5)", "fl.FedAdam(lr=0.3, beta1=0.5)"),
+        ("fl.FedProx(0.3, aggregator='median')", "fl.FedProx(mu=0.3, aggregate=fl.Median())"),
+        ("fl.Dirichlet(0.1, num_partitions=20)", "fl.Dirichlet(alpha=0.1, clients=20)"),
+        ("fl.SignFlip(0.4)", "fl.SignFlip(liars=0.4)"),
+        ("fl.LabelFlip(malicious=[1])", "fl.LabelFlip(liars=(1,))"),
+        ("fl.Quantize()", "fl.Quantise()"),
+        ("fl.aggregate.CenteredClipping()", "fl.CentredClipping()"),
+        ("fl.SecureAggregation(neighbors=4)", "fl.SecureSum(neighbours=4)"),
+        ("fl.Synchronous(clients_per_round=2)", "SAMPLES_TWO"),
+        ("fl.SGD().private(target_epsilon=8, max_grad_norm=2)", "fl.SGD().private(8, clip=2)"),
+        ("fl.SGD(steps=3).private(local_epochs=2)", "fl.SGD(steps=3).private(epochs=2)"),
+        ("fl.Experiment(fl.Digits(), model='cnn', num_rounds=3)", "fl.Experiment(task='digits', net='cnn', rounds=3)"),
+        ("fl.Experiment(privacy='central_dp')", "fl.Experiment(privatise='gaussian')"),
+        ("fl.Experiment(local={'part': 'sgd', 'batch_size': 8})", "fl.Experiment(local=fl.SGD(batch=8))"),
+        ("fl.Experiment(clients_per_round=2)", "fl.Experiment(schedule=SAMPLES_TWO)"),
+        (
+            "fl.Experiment(num_clients=4, lr=0.3)",
+            "fl.Experiment().changed(**{'partition.clients': 4, 'local.lr': 0.3})",
+        ),
+        (
+            "fl.Experiment(method=fl.FedProx(), batch_size=8)",
+            "fl.Experiment(method=fl.FedProx(), local=fl.SGD(batch=8))",
+        ),
+        ("QUICK.changed(local__lr=0.3)", "QUICK.changed(**{'local.lr': 0.3})"),
+        ("QUICK.changed(optimizer=fl.Adam(), optimizer__batch_size=8)", "QUICK.changed(local=fl.Adam(batch=8))"),
+        ("QUICK.changed(method=fl.FedProx(), method__proximal_mu=1)", "QUICK.changed(method=fl.FedProx(mu=1))"),
+        ("QUICK.changed(method=fl.FedLC(), local__learning_rate=1)", "QUICK.changed(method=fl.FedLC(), lr=1)"),
+        ("QUICK.changed(attack='sign_flip', attack__malicious=0.5)", "QUICK.changed(attack=fl.SignFlip(liars=0.5))"),
+        ("QUICK.changed(clients_per_round=2)", "QUICK.changed(schedule=SAMPLES_TWO)"),
+        ("fl.recipe('fedprox').changed(num_rounds=3)", "fl.recipe('fedprox').changed(rounds=3)"),
+        ("fl.from_frame(FRAME, target='out', group='g')", "fl.from_frame(FRAME, 'out', sensitive='g')"),
+    ],
+)
+def test_other_names_give_the_same_value(theirs, ours):
+    assert eval(theirs) == eval(ours)
+    assert repr(eval(theirs)) == repr(eval(ours))
+
+
+@pytest.mark.slow
+def test_every_alias_and_main_argument_of_every_class_reaches_its_field():
+    classes = {entry.load() for entry in fl._CLASSES.values()} | {fl.Evaluation}
+    for cls in classes:
+        assert cls is fl.Evaluation or getattr(fl, american(cls.__name__)) is cls
+        if cls.model_config["extra"] == "allow":
+            continue
+        for alias, field in aliases_of(cls).items():
+            assert alias == field or cls._by_field((), {alias: 7}) == {field: 7} and field in cls.model_fields
+        if main := main_field(cls):
+            assert cls._by_field((7,), {}) == {main: 7} and main in cls.model_fields, cls
+    listed = {name for names in TABLE["positional"].values() for name in names.split()}
+    assert listed <= {*fl._CLASSES, "Experiment", "attack"}
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "fl.SGD(batch=8, batch_size=8)",
+        "fl.SGD(batch_size=8, local_batch_size=8)",
+        "fl.TopK(0.1, fraction=0.1)",
+        "fl.TopK(0.1, True)",
+        "fl.CentralDP(1.0)",
+        "fl.PrivateSGD(3)",
+        "fl.SignFlip(malicious=0.2, liars=0.2)",
+        "fl.SGD().private(3, target_epsilon=3)",
+        "fl.Synchronous(sampler='poisson', clients_per_round=2)",
+        "fl.Experiment(model='cnn', net='cnn')",
+        "fl.Experiment(lr=0.1, local__lr=0.1)",
+        "QUICK.changed(local__lr=0.1, **{'local.lr': 0.1})",
+        "QUICK.changed(local__batch=8, local__batch_size=8)",
+        "QUICK.changed(clients_per_round=2, schedule__sampler='poisson')",
+        "QUICK.changed(clients_per_round=2, method=fl.FedBuff(size=2))",
+        "fl.from_frame(FRAME, 'out', target='out')",
+        "fl.sweep(QUICK, {'rounds': [1], 'num_rounds': [1]})",
+    ],
+)
+def test_two_names_and_unclear_positions_are_refused(code):
+    with pytest.raises(fl.BadInput):
+        eval(code)
+
+
+def test_a_near_synonym_is_refused():
+    for near in {name for names in TABLE["near"].values() for name in names.split()}:
+        with pytest.raises(fl.BadInput):
+            fl.Experiment(**{near: 3})
+
+
+def test_clients_per_round_keeps_a_sampler_that_has_a_count():
+    by_size = QUICK.changed(schedule__sampler=fl.BySize(m=3))
+    assert by_size.changed(clients_per_round=2).schedule.sampler == fl.BySize(m=2)
+
+
+def test_a_users_own_name_is_never_an_alias(tmp_path):
+    class OwnRate(fl.Method):
+        learning_rate: float = 1.0
+
+    class OwnAttack(fl.SignFlip):
+        malicious: float = 0.5
+
+    def train(model, loader, client, batch_size=4):
+        pass
+
+    assert (
+        QUICK.changed(method=OwnRate(), local__learning_rate=2).local
+        == QUICK.changed(method=OwnRate(learning_rate=2)).local
+    )
+    assert (OwnAttack(malicious=0.7).liars, public_field(OwnAttack, "liars")) == (0.2, "liars")
+    assert QUICK.changed(local=train, local__batch_size=2).local.keywords == {"batch_size": 2}
+    axes = {"method": [fl.FedAvg(), OwnRate()], "local.learning_rate": [2.0]}
+    assert [*fl.sweep(QUICK, axes, seeds=1, out=tmp_path, progress=False).axes] == [*axes]
+
+
+def test_a_sweep_under_other_names_reuses_the_same_runs(tmp_path):
+    options = {"seeds": 1, "out": tmp_path, "progress": False, "workers": 1}
+    theirs = fl.sweep(QUICK, {"clients_per_round": iter([1, 3]), "local__batch_size": [64]}, **options)
+    assert [theirs.runs(count, 64)[0].history.trips.iloc[-1] for count in (1, 3)] == [2, 6]
+    folders = sorted(tmp_path.rglob("spec.json"))
+    ours = fl.sweep(
+        QUICK.changed(schedule=fl.Lockstep(sampler="fixed")),
+        {"schedule.sampler.m": [1, 3], "local.batch": [64]},
+        **options,
+    )
+    assert ours.table().equals(theirs.table()) and sorted(tmp_path.rglob("spec.json")) == folders
+
+
+def test_generated_code_has_the_public_names_and_stored_keys_stay():
+    e = QUICK.changed(schedule=SAMPLES_TWO, attack=fl.SignFlip(liars=0.5), privatise=fl.LocalNoise())
+    code, names = e.to_python(), {}
+    exec(code, names)
+    assert names["experiment"] == e and e.attack.malicious == 0.5
+    assert not any(old in code for old in ("Lockstep", "Fixed", "LocalNoise", "liars"))
+    stored = json.loads(e.to_json())
+    assert (stored["schedule"]["part"], stored["privatise"]["part"]) == ("lockstep", "local_noise")
+    assert stored["attack"]["liars"] == 0.5
+
+
+def test_a_method_or_a_torch_optimiser_in_a_slot_is_one_problem():
+    for changes in ({"fairness": fl.FairFed()}, {"optimizer": torch.optim.Adam([torch.zeros(1)])}):
+        assert len(QUICK.problems(**changes)) == 1
+
+
+def test_an_assignment_is_refused_and_changes_nothing():
+    for spec, name in ((QUICK, "rounds"), (QUICK.partition, "clients")):
+        with pytest.raises(fl.BadInput):
+            setattr(spec, name, 7)
+        assert getattr(spec, name) != 7

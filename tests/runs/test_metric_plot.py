@@ -1,0 +1,35 @@
+"""`Run.plot` draws any column of the history."""
+
+import numpy as np
+import pytest
+
+import fedlab_widgets as fl
+
+QUICK = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), net=fl.Logistic(), rounds=4, evaluate__every=2)
+
+
+def test_every_column_with_numbers_is_drawn_in_its_rounds(tmp_path):
+    run = fl.run(QUICK.changed(privatise=fl.LocalDP(epsilon=8)), tmp_path / "run", progress=False)
+    columns = run.history.select_dtypes("number").dropna(axis=1, how="all").columns
+    assert {"loss", "epsilon", "bytes_up", "worst_client"} <= {*columns}
+    for column in columns:
+        expected = run.history.dropna(subset=column)
+        data = run.plot(column).data
+        assert (data["round"].tolist(), data[column].tolist()) == (
+            expected["round"].tolist(),
+            expected[column].tolist(),
+        )
+    line = run.plot().figure.data[0]
+    assert list(line.x) == [2, 4] and list(line.y) == pytest.approx(100 * run.history.accuracy.dropna())
+    sent = (run.history.bytes_up + run.history.bytes_down).cumsum() / 1e6
+    assert run.plot("loss", x="MB").data["MB"].tolist() == sent[[1, 3]].tolist()
+    for arguments in (["lost"], ["unique"], [["loss"]], ["loss", "epochs"]):
+        with pytest.raises(fl.BadInput):
+            run.plot(*arguments)
+
+
+def test_several_seeds_give_their_mean_and_standard_deviation(tmp_path):
+    run = fl.run(QUICK, tmp_path / "run", seeds=3, workers=1, progress=False)
+    losses = [each.history.loss.iloc[-1] for each in (run, *run.replicates)]
+    last = run.plot("loss").data.iloc[-1]
+    assert (last["loss"], last["std"]) == pytest.approx((np.mean(losses), np.std(losses, ddof=1)))
