@@ -40,7 +40,9 @@ def checkout(tmp_path, monkeypatch):
     monkeypatch.setenv("STUBS", str(tmp_path / "bin"))
     monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=os.pathsep)
     on_path = [f"bin/{name}" for name in ("python", "apt-get", "chromium", "chromium-headless-shell", "caddy")]
-    for program in map(Path, [*on_path, ".venv/bin/pip", ".ci/wine", *(step.split()[0] for step in STEPS)]):
+    for program in map(
+        Path, [*on_path, ".venv/bin/pip", ".ci/wine", ".ci/smoke", *(step.split()[0] for step in STEPS)]
+    ):
         program.parent.mkdir(parents=True, exist_ok=True)
         program.write_text(STUB)
         program.chmod(0o755)
@@ -91,6 +93,7 @@ def test_the_release_runs_the_named_pieces_and_continues_after_a_failure():
     pieces = release_pieces()
     commands = {name: " ".join([".venv/bin/pytest -m release --durations 10", *pieces[name]]) for name in pieces}
     commands["windows"] = ".ci/wine"
+    commands |= {f"smoke-{versions}": f".ci/smoke {versions}" for versions in ("pinned", "newest", "colab")}
 
     done, calls = run_script(".ci/release", "all")
     assert (done.returncode, calls) == (0, [*commands.values()])

@@ -4,22 +4,34 @@ import re
 import subprocess
 import sys
 import tomllib
+from contextlib import suppress
+from importlib.metadata import PackageNotFoundError, packages_distributions, requires
 from pathlib import Path
 
 import pytest
+from packaging.utils import canonicalize_name
 
 ROOT = Path(__file__).parents[1]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
 
 
 def lowest():
-    """name==version of every requirement."""
-    return [f"{name}=={version}" for name, version in
-            (re.match(r"([\w-]+)>=([\d.]+)", line).groups() for line in PROJECT["dependencies"])]
+    """name==version of every requirement that has a lower bound."""
+    bounds = (re.match(r"([\w-]+)>=([\d.]+)", line) for line in PROJECT["dependencies"])
+    return [f"{bound[1]}=={bound[2]}" for bound in bounds if bound]
 
 
-def test_every_requirement_says_where_it_begins():
-    assert len(lowest()) == len(PROJECT["dependencies"])
+def names(requirements):
+    return {canonicalize_name(re.match(r"[\w.-]+", line)[0]) for line in requirements}
+
+
+def test_every_requirement_says_where_it_begins_unless_another_brings_it():
+    brought, due = set(), names(lowest())
+    while due:
+        with suppress(PackageNotFoundError):   # it is for another platform
+            new = names(line for line in requires(due.pop()) or () if "extra ==" not in line) - brought
+            brought, due = brought | new, due | new
+    assert names(PROJECT["dependencies"]) - names(lowest()) <= brought
 
 
 @pytest.mark.release
@@ -36,3 +48,17 @@ def test_a_plain_pytest_passes(tmp_path):
     done = subprocess.run([python, "-m", "pytest", "-q", "--disable-warnings"], cwd=ROOT, capture_output=True,
                           text=True)
     assert done.returncode == 0, done.stdout[-4000:]
+
+
+@pytest.mark.slow
+def test_every_library_that_the_package_imports_is_declared():
+    requirements = [*PROJECT["dependencies"]]
+    requirements += [line for extra, lines in PROJECT["optional-dependencies"].items() if extra != "test"
+                     for line in lines]
+    declared = names(requirements)
+    source = "\n".join(file.read_text(encoding="utf-8") for file in (ROOT / "fedlab_widgets").rglob("*.py"))
+    imported = {*re.findall(r"^ *(?:import|from) (\w+)(?:[\w.]* import |[\w.]*(?: as \w+)?$)", source, re.M)}
+    installed = packages_distributions()
+    undeclared = {module for module in imported & installed.keys() - {"fedlab_widgets"}
+                  if not declared & {*map(canonicalize_name, installed[module])}}
+    assert {"torch", "IPython"} <= imported and undeclared == set()

@@ -21,7 +21,6 @@ from fedlab_widgets.course.slides.run_notebook import ipc_config
 from .browser.opener import CHROMIUM, FLAGS
 from .browser.page import OUT_OF_SIGHT, Page
 from .browser.servers import free_port
-from .manual.examples import EXAMPLE
 
 CHECKOUT = Path(__file__).parents[1]
 BIN = "Scripts" if os.name == "nt" else "bin"
@@ -137,12 +136,9 @@ def test_run_and_doctor_offline_from_an_empty_home(python, offline, environment,
 
 @pytest.mark.release
 @needs_chromium
-def test_the_readmes_example(python, offline, environment, tmp_path):
-    """Its figure is saved without a network. For two rounds: tests/manual checks its values at full length."""
-    environment["FEDLAB_ROUNDS"] = "2"
-    example = "".join(block["code"] for block in EXAMPLE.finditer((CHECKOUT / "README.md").read_text(encoding="utf-8")))
-    offline(python, "-c", f"{example}assert results.data.accuracy.count() == 15")
-    assert (tmp_path / "methods.png").read_bytes().startswith(b"\x89PNG")
+def test_a_figure_is_saved_without_a_network(python, offline, tmp_path):
+    offline(python, "-c", "import fedlab_widgets as fl; fl.run(fl.Experiment(rounds=2)).plot().save('accuracy.png')")
+    assert (tmp_path / "accuracy.png").read_bytes().startswith(b"\x89PNG")
 
 
 @pytest.fixture

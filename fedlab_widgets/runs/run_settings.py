@@ -19,7 +19,7 @@ from ..core.version import __version__
 from ..engine.execution.executors import Executor, fitting
 from ..engine.plan import Plan
 from ..engine.recording.scoring_record import scoring_record
-from ..parts.net.hugging_face import language_model
+from ..parts.net.language_model import language_model
 from .store.placement import Settings
 
 

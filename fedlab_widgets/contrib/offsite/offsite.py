@@ -25,7 +25,7 @@ from ...parts.distribute.frozen_once import FrozenOnce, frozen_bytes
 from ...parts.net.austen_transformer import AustenTransformer
 from ...parts.net.base import Net
 from ...parts.net.classifier_head import head_weights
-from ...parts.net.hugging_face import language_model
+from ...parts.net.language_model import language_model
 from ...parts.net.random_start import frozen_base_warnings
 from ...parts.net.warm_start import descend
 from ...parts.task.language import mean_loss

@@ -13,7 +13,7 @@ from torch import Tensor, nn
 from ...core.data.model_io import call
 from ...core.errors import BadInput
 from ...parts.adapters.base import linear_layers
-from ...parts.net.hugging_face import language_model
+from ...parts.net.language_model import language_model
 
 CONVOLUTION = nn.modules.conv._ConvNd
 SHARPNESS = 10  # weights of chosen adapters are the softmax of this times the cosines

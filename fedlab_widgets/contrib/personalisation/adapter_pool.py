@@ -16,7 +16,7 @@ from ...core.types import Cohort, State, View
 from ...parts.adapters.fine_tuning import restored_statistics
 from ...parts.adapters.own_head import on_cpu
 from ...parts.net.base import Net
-from ...parts.net.hugging_face import language_model
+from ...parts.net.language_model import language_model
 from ...parts.net.random_start import frozen_base_warnings
 from ...parts.net.warm_start import WarmStart
 from .adapted import Adapted

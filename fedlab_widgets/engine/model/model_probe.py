@@ -25,7 +25,7 @@ from ...core.threads import full_precision
 from ...core.user_code.module_copy import copy_module, first_changed, has_hooks
 from ...core.user_code.user_errors import user_traceback
 from ...core.world import TRIAL_BATCH, World
-from ...parts.net.hugging_face import language_model
+from ...parts.net.language_model import language_model
 from .memory_format import allows_channels_last
 
 BATCH = TRIAL_BATCH    # samples of the first trial client; the second has a short batch

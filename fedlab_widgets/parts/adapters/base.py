@@ -24,7 +24,7 @@ from ...core.types import Cohort, State, View
 from ...core.user_code.module_copy import copy_module
 from ..net.base import Net
 from ..net.classifier_head import classifier_head
-from ..net.hugging_face import LanguageModel, language_model
+from ..net.language_model import LanguageModel, language_model
 from ..net.quantised_base import quantised_weights
 from ..net.random_start import frozen_base_warnings
 from .fine_tuning import FineTuning, restored_statistics
@@ -243,7 +243,11 @@ def with_peft(net: LanguageModel, config: Any) -> nn.Module:
         config.modules_to_save = [name.removeprefix("model.") for name in head]
     with warnings.catch_warnings():
         warnings.filterwarnings("ignore", "fan_in_fan_out")   # which it sets by itself
-        return get_peft_model(net.model, config).eval()
+        try:
+            return get_peft_model(net.model, config).eval()
+        except ImportError as error:   # before 0.22, peft refuses to work beside an old torchao, as Colab has it
+            raise BadInput(f"peft cannot add the adapter ({error}); run pip install 'peft>=0.22', and restart "
+                           "the kernel") from error
 
 
 def peft_lora(net: LanguageModel, layers: list[str], rank: int, alpha: int) -> nn.Module:

@@ -15,7 +15,7 @@ from ...core.spec.part import OMIT_DEFAULT, slot
 from ...core.spec.saved_spec import SavedSpec
 from ...core.user_code.user_objects import runs_user_code
 from ..net.base import Net
-from ..net.hugging_face import language_model
+from ..net.language_model import language_model
 from ..net.warm_start import WarmStart
 from .own_head import found_head, named_head
 

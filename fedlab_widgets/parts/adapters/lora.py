@@ -5,7 +5,7 @@ from torch.nn.functional import linear
 
 from ...core.data.client_data import Data
 from ...core.spec.part import part
-from ..net.hugging_face import LanguageModel
+from ..net.language_model import LanguageModel
 from .base import Adapter, AtLayers, Layers, Shapes, Tuned, kaiming, layers_phrase, linear_layers, peft_lora
 
 

@@ -10,7 +10,8 @@ from ...core.data.client_data import Data
 from ...core.errors import BadInput
 from ...core.spec.part import part, slot
 from ..net.base import Net
-from ..net.hugging_face import LanguageModel, longest_row
+from ..net.hugging_face import longest_row
+from ..net.language_model import LanguageModel
 from ..net.transformer import CharTransformer, Decoder
 from ..net.warm_start import WarmStart
 from .base import Adapter, Tuned, with_peft

@@ -9,7 +9,7 @@ from ...core.layout import shallow_copy
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ..net.generation import decodes, generated, sample_view
-from ..net.hugging_face import language_model
+from ..net.language_model import language_model
 from ..task.benchmarks.austen import CHARACTERS
 from ..task.benchmarks.austen_text import written
 from .base import Evaluate

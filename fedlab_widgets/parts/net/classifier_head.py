@@ -2,7 +2,7 @@
 
 from torch import nn
 
-from .hugging_face import LanguageModel
+from .language_model import LanguageModel
 
 
 def classifier_head(net: nn.Module) -> list[str]:

@@ -15,7 +15,8 @@ from ...core.random import seeds
 from ...core.types import View
 from ...readers.text.chat import Messages, messages_of, rendered
 from ...readers.text.tokenizer import token_ids
-from .hugging_face import Decoding, language_model, longest_row
+from .hugging_face import longest_row
+from .language_model import Decoding, language_model
 
 SAMPLE_TOKENS = 32
 

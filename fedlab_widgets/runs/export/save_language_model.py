@@ -9,7 +9,7 @@ from typing import Any
 from torch import nn
 
 from ...parts.adapters.base import Tuned
-from ...parts.net.hugging_face import LanguageModel
+from ...parts.net.language_model import LanguageModel
 from ...readers.text.chat import PLAIN_TEMPLATE
 from ...readers.text.tokenizer import pad_id, quietly
 

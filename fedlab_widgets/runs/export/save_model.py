@@ -20,7 +20,7 @@ from ...core.files import write_new
 from ...core.random.rng import seeded
 from ...core.spec.guarantee import Guarantee
 from ...engine.privacy.file_caveat import as_published
-from ...parts.net.hugging_face import language_model
+from ...parts.net.language_model import language_model
 from ...parts.net.special_modules import TextReader
 from ...parts.task.datasets import Datasets
 from ...parts.task.language import is_tokenised

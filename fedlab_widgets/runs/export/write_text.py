@@ -15,7 +15,8 @@ from ...engine.build_world import cpu_world
 from ...experiments.experiment import Experiment
 from ...parts.evaluate.writing import context_of, text_of
 from ...parts.net.generation import decodes, generated
-from ...parts.net.hugging_face import HuggingFace, language_model
+from ...parts.net.hugging_face import HuggingFace
+from ...parts.net.language_model import language_model
 from ...parts.task.benchmarks.austen import Austen
 from ...readers.text.chat import Messages
 

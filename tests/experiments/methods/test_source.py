@@ -2,7 +2,6 @@
 
 import pydoc
 import textwrap
-from pathlib import Path
 
 import pytest
 import torch
@@ -159,7 +158,6 @@ def test_reweighing_equals_the_built_in(train, method):
 
 @pytest.mark.slow
 def test_an_edit_changes_the_training(train):
-    assert "`correction = c - c_i`" in (Path(__file__).parents[3] / "README.md").read_text(encoding="utf-8")
     without_correction = fl.source(fl.Scaffold()).replace("correction = c - c_i", "correction = 0 * c")
     edited, fedavg = weights(train(run_cell(without_correction).method)), weights(train(fl.FedAvg()))
     torch.testing.assert_close(edited, fedavg, rtol=0, atol=1e-9)

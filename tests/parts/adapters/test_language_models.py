@@ -12,7 +12,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.parts.adapters.base import linear_layers
-from fedlab_widgets.parts.net.hugging_face import LanguageModel
+from fedlab_widgets.parts.net.language_model import LanguageModel
 from tests.tiny_language import tiny_model, tiny_texts
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm"),

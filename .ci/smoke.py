@@ -1,0 +1,100 @@
+"""What a new user does first, on the installed package. `.ci/smoke` runs it in an empty folder."""
+
+import io
+import os
+import re
+import subprocess
+import sys
+import time
+import traceback
+from collections.abc import Callable
+from importlib.metadata import metadata, version
+from pathlib import Path
+
+import nbformat
+import numpy as np
+import pandas as pd
+from nbclient import NotebookClient
+from sklearn.datasets import load_breast_cancer
+
+import fedlab_widgets as fl
+from fedlab_widgets.course.slides.run_notebook import ipc_config
+
+ENCODER = "sentence-transformers/all-MiniLM-L6-v2"
+WIDGET = "application/vnd.jupyter.widget-view+json"
+TRAINED_IN_THE_LAB = """
+lab = fl.Lab(experiment)
+display(lab)
+lab.bar.speed.value = 0.0
+lab.start()
+run = await lab.wait()
+assert run.status == "finished" and run.history.accuracy.iloc[-1] > 0.8, run.history
+assert len(run.plot("loss").data) == experiment.rounds
+"""
+
+
+def readme_and_lab() -> None:
+    """The examples of the wheel's own README in a kernel, and then a run in the lab."""
+    examples = re.findall(r"^```python\n(.*?)^```", metadata("fedlab-widgets")["Description"], re.M | re.S)
+    notebook = nbformat.v4.new_notebook(cells=[*map(nbformat.v4.new_code_cell, [*examples, TRAINED_IN_THE_LAB])])
+    with ipc_config() as config:
+        NotebookClient(notebook, config=config, timeout=600).execute()
+    own_model, slider, change, _ = notebook.cells
+    for cell in (own_model, slider):
+        assert any(WIDGET in output.get("data", {}) for output in cell.outputs), cell.outputs
+    assert "worse" in "".join(output.get("text", "") for output in change.outputs), change.outputs
+
+
+def dp_sgd_and_export() -> None:
+    """A table trains within its budget, and the exported script predicts as the run does."""
+    table = Path("tumours.csv")
+    load_breast_cancer(as_frame=True).frame.to_csv(table, index=False)
+    experiment = fl.Experiment(task=fl.from_file(table, target="target"), partition=fl.IID(clients=2), rounds=10)
+    run = fl.run(experiment.changed(local=experiment.local.private(epsilon=8)), progress=False)
+    last = run.history.iloc[-1]
+    assert 7.9 < last.epsilon <= 8 and last.accuracy > 0.85, last
+    script = run.save_model("model") / "new_rows.py"
+    printed = subprocess.run([sys.executable, script, table], stdout=subprocess.PIPE, check=True).stdout
+    assert pd.read_csv(io.BytesIO(printed)).prediction.tolist() == run.predict(table).tolist()
+
+
+def reviews(count: int) -> fl.Task:
+    clear = fl.shipped_table("reviews").query("abs(rating) >= 1").sample(count, random_state=0)
+    return fl.from_texts(clear.text, np.where(clear.rating > 0, "positive", "negative"), tokenizer=ENCODER)
+
+
+def backbone() -> None:
+    task = reviews(600)
+    run = fl.run(fl.Experiment(task=task, net=fl.Pretrained(ENCODER), partition=fl.IID(clients=2)), progress=False)
+    assert run.history.accuracy.iloc[-1] > 0.7, run.history
+    assert run.predict(["I love this camera.", "It broke after a week."]).tolist() == [1, 0]
+
+
+def lora() -> None:
+    net = fl.LoRA(fl.HuggingFace(ENCODER))
+    run = fl.run(fl.Experiment(task=reviews(200), net=net, partition=fl.IID(clients=2), rounds=2), progress=False)
+    adapters = [weight for name, weight in run.model().named_parameters() if "lora_B" in name]
+    assert adapters and all(weight.any() for weight in adapters), "they start at zero, so they have not trained"
+    assert np.isfinite(run.history.loss).all(), run.history
+    assert any(run.save_model("adapter").rglob("adapter_config.json"))
+
+
+def passes(check: Callable[[], None]) -> bool:
+    start = time.monotonic()
+    try:
+        check()
+    except Exception:
+        traceback.print_exc()
+        print(f"FAILED: {check.__name__}", flush=True)
+        return False
+    print(f"ok: {check.__name__} ({time.monotonic() - start:.0f} s)", flush=True)
+    return True
+
+
+if __name__ == "__main__":
+    assert Path(fl.__file__).is_relative_to(Path(sys.prefix)), "the package is not the installed one"
+    os.environ["FEDLAB_CACHE"] = str(Path("cache").absolute())
+    versions = [f"{name} {version(name)}" for name in ("torch", "transformers", "peft", "ipywidgets", "pandas")]
+    print(f"Python {sys.version.split()[0]}", *versions, f"FEDLAB_COMPILE={os.environ.get('FEDLAB_COMPILE')}", sep=", ")
+    results = [passes(check) for check in (readme_and_lab, dp_sgd_and_export, backbone, lora)]
+    sys.exit(not all(results))
