@@ -1,9 +1,14 @@
-"""The text of the method catalogue, from the recipes, their stored measurements and the notes on further studies."""
+"""The text of the method catalogue, from the recipes, their stored measurements and the notes on further studies.
+
+`experiments/demonstrations/` defines each row's setting and baselines, and `studies/leaderboards/baselines.py` those of
+the leaderboards. After a change to a method's code, run `python -m tests.regenerate recipes --only NAME --again`.
+"""
 
 from __future__ import annotations
 
 import re
 import tomllib
+from collections import Counter
 from collections.abc import Iterator
 from functools import cache
 from statistics import mode
@@ -52,8 +57,10 @@ SPECIALISED = {name for name in BOOK if BOOK[name].tag in SPECIALISED_GROUPS} | 
     "pcb-merging", "fedamd", "fedamd-sequential", "fed-pub", "fed-pub-gcn", "functional-similarity", "fedins", "fedcac",
     "stable-rps", "bag-labels", "multiwinner", "equitable-sampling", "aranyani", "flag", "frl", "rffl", "sybilwall",
     "modest", "learned-links", "fedd2s", "offsite", "crash", "mos", "mhr", "scalearn", "mixture-of-supernets"}
-# The beginnings of sentences in the leaderboards' captions that their introduction covers.
-EXPLAINED = ("A run's score is", "The rows are numbered", "A row is on the frontier")
+# The beginnings of sentences in the leaderboards' captions that the guide covers.
+EXPLAINED = ("A run's score is", "The rows are numbered", "A row is on the frontier", "Two rows are tied",
+             "Each method is tuned")
+BASELINE = re.compile(r"(\*[^*]+\*) \(([^()]+)\)$")   # its label and figure, at the end of a verdict
 
 
 class Result(NamedTuple):
@@ -123,48 +130,101 @@ def leaderboard_with(e: fl.Experiment) -> str:
     return ranked().get(training(e), ("", ""))[0]
 
 
-def group_table(group: list[Demonstration], store: Store) -> str:
-    records, usual = [], mode(each.metric_names[0] for each in group)
-    for each in group:
+def distinct(group: list[Demonstration], store: Store) -> Iterator[tuple[Demonstration, str]]:
+    """The demonstrations with their labels. One whose figures another of its recipe has too only adds its label."""
+    def figures(each: Demonstration) -> set[tuple[str, str, int]]:
+        return {(training(run), name, len(seeds(each, store))) for run in each.runs for name in each.metric_names}
+
+    for name in dict.fromkeys(each.name for each in group):
+        same_recipe = [each for each in group if each.name == name]
+        fullest = max(same_recipe, key=lambda each: len(figures(each)))
+        covered = [each for each in same_recipe if figures(each) <= figures(fullest)]
+        for each in same_recipe:
+            if each is fullest:
+                yield each, next(filter(None, (one.label for one in covered)), "")
+            elif each not in covered:
+                yield each, each.label
+
+
+def shared_baselines(cells: list[list[str]]) -> dict[str, str]:
+    """The most frequent figure of each baseline, by its label, if several rows of verdicts have it."""
+    counts = Counter(pair for cell in cells for verdict in cell for pair in BASELINE.findall(verdict))
+    shared: dict[str, str] = {}
+    for (label, figure), count in counts.most_common():
+        if count > 1:
+            shared.setdefault(label, figure)
+    return shared
+
+
+def seed_count(count: int) -> str:
+    return f"{count} seed{'s' * (count > 1)}"
+
+
+def group_table(shown: list[Demonstration], store: Store) -> Iterator[str]:
+    """A line with what most rows share, and a table whose rows add only what differs."""
+    group, variants = zip(*distinct(shown, store), strict=True)
+    settings = [(public_name(type(each.experiment.task)), seed_count(len(seeds(each, store)))) for each in group]
+    verdicts = [against(each, store) for each in group]
+    usual_setting, usual = mode(settings), mode(each.metric_names[0] for each in group)
+    shared = shared_baselines([cell for cell, own in zip(verdicts, settings, strict=True) if own == usual_setting])
+    further_metrics = Counter(name for each in group for name in each.metric_names[1:])
+    columns = [name for name, count in further_metrics.items() if count > len(group) / 2 and name != usual]
+
+    records = []
+    for each, variant, own_setting, cell in zip(group, variants, settings, verdicts, strict=True):
         (own, *others), (metric, *further) = rows(each, store), each.metric_names
-        label, result = METRICS[metric].label, own.text(metric)
+        result = own.text(metric)
         if problem := leaderboard_with(each.experiment):
-            result = f"[on the leaderboard](#{problem}-leaderboard)"
+            result = f"[see leaderboard](#{problem}-leaderboard)"
+        results = [result if metric == usual else f"{METRICS[metric].label}: {result}"]
+        pairs = {name: f"{own.text(name, False)} ({others[0].text(name, False)})" for name in further}
+        results += [f"{METRICS[name].label}: {pair}" for name, pair in pairs.items() if name not in columns]
+        differences = [value for value, common in zip(own_setting, usual_setting, strict=True) if value != common]
         records.append({
-            "Recipe": link(own.label), "Setting": setting(each), "Seeds": str(len(seeds(each, store))),
-            METRICS[usual].label: result if metric == usual else f"{label}: {result}",
-            "Against": "<br>".join(against(each, store)),
-            "Also (first baseline)": "<br>".join(
-                f"{METRICS[name].label}: {own.text(name, False)} ({others[0].text(name, False)})" for name in further)})
-    return table(records)
+            "Recipe": link(own.label), "Other setting": ", ".join(filter(None, [*differences, variant])),
+            METRICS[usual].label: "<br>".join(results),
+            "Against": "<br>".join(BASELINE.sub(lambda to: to[1] if shared.get(to[1]) == to[2] else to[0], verdict)
+                                   for verdict in cell),
+        } | {METRICS[name].label: pairs.get(name, "") for name in columns})
+    line = f"Setting: {', '.join(usual_setting)}."
+    if shared:
+        line += f" Baseline{'s' * (len(shared) > 1)}: {listed(f'{name} ({text})' for name, text in shared.items())}."
+    yield line
+    yield table(records)
 
 
-def facts(name: str) -> dict[str, str]:
-    """A recipe's paper and differences, with a link in place of what another entry says."""
-    recipe = BOOK[name]
-    if base := re.match(r"Not a published algorithm\. As in ([\w-]+):", recipe.differences):
-        return {"Paper": f"none; our combination, with the differences of {link(f'`{base[1]}`')}"}
-    if recipe.source == "baseline":
-        return {}
-    paper = {"Paper": linked(recipe.source, "reference/bibliography.md")}
-    if recipe.differences == "None known.":
-        return paper
+def description(name: str) -> Iterator[str]:
+    """A recipe's label, paper, summary and differences, with a link in place of what another entry says."""
+    recipe, label, summary = BOOK[name], labels.method_label(name), labels.method_description(name)
     first = next(key for key, other in BOOK.items()
                  if (other.source, other.differences) == (recipe.source, recipe.differences))
-    if first != name:
-        return {"Paper and differences": f"see {link(f'`{first}`')}"}
-    return paper | {"Differences": recipe.differences}
+    has_differences = recipe.differences != "None known."
+    if base := re.match(r"Not a published algorithm\. As in ([\w-]+):", recipe.differences):
+        yield f"**{label}.** {summary} Our combination, with the differences of {link(f'`{base[1]}`')}."
+    elif recipe.source == "baseline":
+        yield f"**{label}.** {summary}"
+    elif has_differences and first != name:
+        yield f"**{label}.** {summary} Paper and differences: see {link(f'`{first}`')}."
+    else:
+        paper = linked(recipe.source, "reference/bibliography.md")
+        yield f"**{label}**, {paper}. {summary}" if paper.startswith("[") else f"**{label}.** {summary} Paper: {paper}."
+        if has_differences:
+            yield f"*Differences:* {recipe.differences}"
 
 
 def entry(name: str, results: list[Result]) -> Iterator[str]:
     yield f"### `{name}`"
-    yield f"**{labels.method_label(name)}.** {labels.method_description(name)}"
-    if stated := facts(name):
-        yield "\n".join(f"- {kind}: {fact}" for kind, fact in stated.items())
+    yield from description(name)
     for result in results:
         if result.title or name not in result.recipes:
             continue
         yield result.markdown() if name == result.recipes[0] else f"See also {link(f'`{result.recipes[0]}`')}."
+
+
+def ranking(record: dict[str, str]) -> dict[str, str]:
+    """A leaderboard's row without its tuning, but with the mark for a value at the edge of the grid."""
+    kept = {column: value for column, value in record.items() if column not in ("Tuned", "Trials")}
+    return kept | {"Method": record["Method"] + "†" * record["Trials"].endswith("†")}
 
 
 def leaderboards() -> Iterator[str]:
@@ -173,14 +233,15 @@ def leaderboards() -> Iterator[str]:
     first, *others = captions.values()
     common = [sentence for sentence in first if all(sentence in other for other in others)]
     yield "## Leaderboards"
-    yield " ".join(common)
-    yield ("The guide explains [how runs are scored](leaderboards.md#how-methods-are-scored-and-tuned) and "
+    yield " ".join(sentence for sentence in common if not sentence.startswith(EXPLAINED))
+    yield ("The guide explains [scores](leaderboards.md#how-methods-are-scored-and-tuned), "
+           "[ties](leaderboards.md#how-to-read-the-result) and "
            "[the frontier](leaderboards.md#trade-offs). Tables with a frontier are numbered by falling cost, not by "
-           "merit.")
+           "merit. `fl.leaderboard(problem).table()` also lists each method's tuned values and number of trials.")
     for problem, board in boards.items():
         yield f"### {problem.capitalize()} leaderboard"
-        yield f"![The leaderboard for {problem}; the table below has its values](assets/methods/{problem}.png)"
-        yield table(board.table(formatted=True).to_dict("records"))
+        yield f"![{problem.capitalize()} leaderboard](assets/methods/{problem}.png)"
+        yield table([ranking(record) for record in board.table(formatted=True).to_dict("records")])
         yield " ".join(sentence for sentence in captions[problem]
                        if sentence not in common and not sentence.startswith(EXPLAINED))
 
@@ -188,22 +249,20 @@ def leaderboards() -> Iterator[str]:
 def groups(chosen: set[str]) -> Iterator[str]:
     results, store = read_results(), load()
     for tag, when in GROUPS.items():
-        members = [name for name in BOOK if BOOK[name].tag == tag]
-        names = [name for name in members if name in chosen]
+        names = [name for name in BOOK if BOOK[name].tag == tag and name in chosen]
         if not names:
             continue
         yield f"## {labels.method_group_label(tag)}"
-        yield f"Use {'these recipes' if len(names) > 1 else 'this recipe'} {when}."
+        if chosen == SPECIALISED:   # the catalogue says this in its index of problems
+            yield f"Use {'these recipes' if len(names) > 1 else 'this recipe'} {when}."
         indexed = [demonstration_of(BOOK[name]) for name in names if paper_of(name)]
         if others := [each for each in demonstrations() if each.name in names and each not in indexed]:
-            yield group_table(others, store)
+            yield from group_table(others, store)
         if indexed:
             yield (f"The [index of papers](../gallery/README.md) has the result{'s' * (len(indexed) > 1)} of "
                    f"{listed(link(f'`{each.name}`') for each in indexed)}.")
-        if elsewhere := [link(f"`{name}`") for name in members if name in SPECIALISED - chosen]:
-            yield f"In the gallery: {', '.join(elsewhere)}."
         for result in results:
-            if result.title and set(result.recipes) & set(names):
+            if result.title and set(result.recipes) & set(names) and result.recipes[0] not in names:
                 yield f"See also {link(result.title)}."
         for name in names:
             yield from entry(name, results)
