@@ -9,7 +9,7 @@ from pathlib import Path
 import fedlab_widgets as fl
 
 DOCS = Path(__file__).resolve().parents[2] / "notebooks" / "docs"
-PAGES = [DOCS / "algorithms.md", DOCS / "writing-a-method.md"]
+PAGES = [DOCS / "algorithms.md"]
 BLOCK = re.compile(r"^(<!-- fl\.source\(fl\.(?P<name>\w+)\(\)\) -->\n```python\n).*?^```\n", re.M | re.S)
 
 
