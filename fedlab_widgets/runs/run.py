@@ -646,7 +646,7 @@ class Run(StoredRun):
                 `round`. After a kernel restart, also your own `net`, `task`, `local` and `aggregate`, as in `resume`.
 
         Returns:
-            The branch. Example: `run.branch(round=10, attack=fl.SignFlip(liars=(3,)))`.
+            The branch. Example: `run.branch(round=10, attack=fl.SignFlip(malicious=(3,)))`.
 
         Raises:
             BadInput: For a round that was not recorded, and for a change that needs a new run: another model, task,

@@ -123,7 +123,7 @@ def contributions(experiment: Experiment | Run, method: Method = "auto", *, per_
 
     Example:
         >>> import fedlab_widgets as fl, tempfile
-        >>> e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), attack=fl.LabelFlip(liars=[1]), rounds=2)
+        >>> e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), attack=fl.LabelFlip([1]), rounds=2)
         >>> int(fl.contributions(e, out=tempfile.mkdtemp(), progress=False).table.shapley.idxmin())
         1
     """

@@ -91,7 +91,7 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any] | None = None, seeds: 
 
     >>> import fedlab_widgets as fl, tempfile
     >>> quick = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), rounds=1)
-    >>> found = sweep(quick, {"attack": {"none": None, "sign flip": fl.SignFlip(liars=(0,))},
+    >>> found = sweep(quick, {"attack": {"none": None, "sign flip": fl.SignFlip(malicious=(0,))},
     ...                       "aggregate": [fl.Mean(), fl.Median()]}, seeds=2, out=tempfile.mkdtemp() + "/sweep")
     >>> found.axes["aggregate"], len(found.data), set(found.data.status)
     (('mean', 'median'), 8, {'finished'})

@@ -162,7 +162,7 @@ class LinUCB(ServerStep):
         world, due = plan.world, plan.experiment.rounds * self.batch
         if plan.participation.rate < 1 or len(world.eligible) < world.clients:
             yield Problem("local = lin_ucb needs every silo at every synchronisation for its binary tree",
-                          "set schedule to Lockstep() with sampler 'full' and no dropout", "schedule")
+                          "set schedule to Synchronous() with sampler 'full' and no dropout", "schedule")
         if (fewest := int(world.shards.train.min())) < due:
             yield Problem(f"local.batch = {self.batch} in {plan.experiment.rounds} rounds needs {due} users, but a "
                           f"silo has only {fewest}",

@@ -32,7 +32,7 @@ class Branches(Net):
     """Several independently initialised copies (branches) of a model; each client uses the one that fits it best.
 
     Maps inputs [B, ...] to the logits [B, K] of the branch with the largest entry in `choice` [k], initially branch 0.
-    It has kP + k parameters, of which `choice` must stay local. Use it with `KeepLayers(layers=("choice",))` and
+    It has kP + k parameters, of which `choice` must stay local. Use it with `LocalLayers(layers=("choice",))` and
     `LeastLoss`; `run.model(client).choice.argmax()` is then a client's cluster. Evaluation, and training other than
     `LeastLoss`, run all k branches.
 
@@ -77,7 +77,7 @@ def unfit(part, plan) -> Iterator[str]:
     each = shapes[:len(shapes) // k]
     if not each or shapes != each * k:
         yield Problem(f"{part.slot} = {part.name} needs each client's choice of branch to stay local, and the same "
-                      "layers of every branch to be transmitted", "set distribute to KeepLayers(layers=(\"choice\",))",
+                      "layers of every branch to be transmitted", "set distribute to LocalLayers(layers=(\"choice\",))",
                       "distribute")
     if len(plan.space.blocks) > 1:
         more = ", ".join(b.name for b in plan.space.blocks[1:])

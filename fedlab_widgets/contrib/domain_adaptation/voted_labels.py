@@ -34,7 +34,7 @@ class VotedLabels(Aggregate):
     average). Cost: C × n forward passes and C × D values.
 
     Raises BadInput if the target client trains or holds none or all of the samples, with fewer than two voters, if
-    layers stay local, or for a server optimiser other than `Apply()`.
+    layers stay local, or for a server optimiser other than `ServerSGD()`.
 
     Source: Sun et al. (2022), following their released code. Differs: the tie-breaking rule, SGD instead of Adam, and
     clients continue from the fine-tuned model, which there is only evaluated.

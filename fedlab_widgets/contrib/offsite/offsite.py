@@ -54,7 +54,7 @@ class Offsite(FineTuning):
     and `zero_shot_loss`. Language modelling has perplexities in place of these accuracies, and a head that may be new
     is tuned too. There is no formal privacy guarantee for the model or the data.
 
-    `of` may be `AustenTransformer`, `HuggingFace`, or `Lora` around the latter. On text tasks, blocks are compared on
+    `of` may be `AustenTransformer`, `HuggingFace`, or `LoRA` around the latter. On text tasks, blocks are compared on
     about 2,000 public tokens, and a distillation step trains on about 256. The emulator is rebuilt in each new process.
     `run.model()` still holds all blocks, and its `order` lists the middle ones that it runs; exports omit the others.
 

@@ -37,7 +37,7 @@ class AdapterPool(Net):
     transmitted. Initially every adapter reproduces the frozen model, and the keys are cluster centres of the warm-start
     samples. Without a warm start they come from the clients' samples, which no epsilon covers.
 
-    The hidden layers are the linear ones that `Lora` would adapt, and all convolutions. The last layer is the linear
+    The hidden layers are the linear ones that `LoRA` would adapt, and all convolutions. The last layer is the linear
     one that is called last. A language model keeps its output layer, and each position selects its own adapters.
 
     Raises BadInput if `chosen` exceeds `entries`, or if the model has no linear layer.

@@ -40,7 +40,7 @@ class SoftMask(Net):
 
     Maps inputs [B, *inputs] to outputs [B, K] with the model `of` and weights `w * m`. The mask m starts at 1; once an
     entry falls below `cut`, it counts as 0 and stays there. The parameters are named `net.*` and `mask.*`, in equal
-    numbers. To keep masks local, use `KeepLayers` or `OwnModelsKeepLayers` with `mask.*`. To make them sparse, add the
+    numbers. To keep masks local, use `LocalLayers` or `OwnModelsKeepLayers` with `mask.*`. To make them sparse, add the
     correction `L1Penalty`.
 
     Raises BadInput if `cut` is out of range, or if the model has frozen weights. Source: Baek et al. (2023), following

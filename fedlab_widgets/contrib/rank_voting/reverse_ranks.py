@@ -17,7 +17,7 @@ class ReverseRanks(Attack):
     summed ranks, tensor by tensor. A single attacker reverses its own ranking. It applies only to clients that send
     ranks.
 
-    Raises BadInput if `liars` is out of range.
+    Raises BadInput if `malicious` is out of range.
 
     Source: Mozaffari et al. (2023), the attack on FRL in its released code.
     """

@@ -28,7 +28,7 @@ class ClickLogGossip(fl.Recommender):
     training loss is 0. `central_recall` and `central_ndcg` are those of the same formula on all logs, and
     `log_coverage` is the mean fraction of the other peers' logs that a peer holds.
 
-    Raises BadInput without a recommendation task, `ItemScores` and `KeepLayers`, for more than 10,000 users, and with
+    Raises BadInput without a recommendation task, `ItemScores` and `LocalLayers`, for more than 10,000 users, and with
     differential privacy or an attack. Source: Gold and Pouwelse (2023), section III-D. `ClickLogSearch` adds its
     queries.
     """

@@ -96,7 +96,7 @@ class MarginalCounts(ServerStep):
         world = plan.world
         if plan.participation.rate < 1 or len(world.eligible) < world.clients:
             yield Problem("local = marginal_counts needs every silo in the first round, the only one in which they "
-                          "send", "set schedule to Lockstep() with sampler 'full' and no dropout", "schedule")
+                          "send", "set schedule to Synchronous() with sampler 'full' and no dropout", "schedule")
         if not int(world.shards.train.min()):
             empty = (world.shards.train == 0).nonzero()[:, 0].tolist()
             more = f" and {len(empty) - 1} more" if len(empty) > 1 else ""

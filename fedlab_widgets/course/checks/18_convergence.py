@@ -59,6 +59,6 @@ def server_step(answer: Callable) -> str | None:
             "FedAdam has no bias correction": w + corrected,
         }
         if not close(found[0], w + step):
-            why = explanation(found[0], mistakes) or "compare your step with the formal statement"
+            why = explanation(found[0], mistakes) or "compare your step with the FedAdam formula"
             return f"the moments are right, but w is {in_short(found[0])} instead of {in_short(w + step)}: {why}"
     return None

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 from ...core.errors import BadInput
 from ...core.language import translate
 from ...core.printing import spell_out_missing_characters
+from ...core.spec.aliases import public_field
 from ...core.spec.part import Part, parts_in
 from ..experiment import Experiment
 from ..labels import part_label, path_label, value_label
@@ -129,7 +130,7 @@ def wish(text: str, experiment: Experiment | None = None, *, model: str | Path |
 
     >>> request = wish("twenty hospitals, two of them malicious")
     partition.clients: 10 → 20, for “twenty hospitals”
-    attack: none → sign_flip(liars=0.1), for “two of them malicious”
+    attack: none → sign_flip(malicious=0.1), for “two of them malicious”
     """
     found = interpret(text, experiment, model=model, timeout=timeout)
     if not quiet:
@@ -331,8 +332,8 @@ def _why(path: str, reasons: list[tuple[str, str]]) -> str:
 
 def _brief(value: Any) -> str:
     if isinstance(value, Part):
-        fields = [f"{name}={_brief(getattr(value, name))}" for name, info in type(value).model_fields.items()
-                  if getattr(value, name) not in (info.default, None)]
+        fields = [f"{public_field(type(value), name)}={_brief(getattr(value, name))}"
+                  for name, info in type(value).model_fields.items() if getattr(value, name) not in (info.default, None)]
         return value.name + (f"({', '.join(fields)})" if fields else "")
     if isinstance(value, tuple):
         return f"[{', '.join(map(_brief, value))}]"

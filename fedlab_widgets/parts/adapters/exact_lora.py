@@ -70,7 +70,7 @@ class WithResidual(LowRank):
 class ExactLora(Adapter, RoundPart):
     """FedEx-LoRA: LoRA whose global update is exactly the average of the clients' products B A.
 
-    Maps inputs [B, *inputs] to outputs [B, K]. Clients train and upload A [rank, in] and B [out, rank] as with `Lora`.
+    Maps inputs [B, *inputs] to outputs [B, K]. Clients train and upload A [rank, in] and B [out, rank] as with `LoRA`.
     The server averages both, and adds mean(B A) - mean(B) mean(A) to a residual that clients do not train. With C
     participants the residual's rank grows by (C - 1) rank in each round. A client downloads the ranks that it lacks, at
     in + out values each, or the dense matrix if that is smaller.

@@ -29,7 +29,7 @@ class Lora(Adapter):
     Maps inputs [B, *inputs] to outputs [B, K]. A layer W x becomes W x + (alpha / rank) B A x, with A [rank, in]
     initialised at random and B [out, rank] to zero. Per layer, rank (in + out) weights are trained and transmitted.
     Averaging A and B separately does not average their product: `AveragingError` measures the difference, and
-    `freeze_a` (FFA-LoRA) or `ExactLora` removes it. Hugging Face models use peft's layers.
+    `freeze_a` (FFA-LoRA) or `ExactLoRA` removes it. Hugging Face models use peft's layers.
 
     Raises BadInput for names that match no linear layer. Source: Hu et al. (2022a), as in FederatedScope-LLM
     (Kuang et al., 2024); frozen A as in Sun et al. (2024). There is no dropout.

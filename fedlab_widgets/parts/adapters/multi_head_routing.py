@@ -52,7 +52,7 @@ class MultiHeadRouting(Adapter):
     Maps inputs [B, *inputs] to outputs [B, K]. The columns of A and the rows of B are split into `heads` blocks. Each
     block is a mixture over the `skills`, with weights sigmoid(z) / sum sigmoid(z); a single head is Polytropon. The
     routing logits z [layers, heads, skills] are `gain` times the tensor "adapter.routing", which clients keep local
-    with `KeepLayers`. Under AdamW this multiplies their learning rate by `gain`.
+    with `LocalLayers`. Under AdamW this multiplies their learning rate by `gain`.
 
     Raises BadInput for names that match no linear layer. Source: Caccia et al. (2023), from a summary of its abstract
     and code; their tasks are clients here.
@@ -73,7 +73,7 @@ class MultiHeadRouting(Adapter):
         yield from super().remarks(plan)
         if not plan.experiment.own_models and plan.experiment.personalise is None:
             yield (f"net = {self.name}: all clients use one mixture, which is equivalent to a single LoRA; set "
-                   f'distribute to KeepLayers(layers=("{ROUTING}",))')
+                   f'distribute to LocalLayers(layers=("{ROUTING}",))')
 
     def pictures(self, plan: Any, state: State) -> dict[str, View]:
         if ROUTING not in plan.world.layout.names:

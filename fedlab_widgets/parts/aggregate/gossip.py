@@ -54,8 +54,8 @@ class Gossip(Aggregate):
     model last sent (initially the model drawn from the run's seed), and the sender also continues from the decoded
     model, so it shares the compression error. Memory: three copies of the models.
 
-    Raises BadInput unless clients keep their own models, and for a server optimiser other than `Apply()`, a correction
-    that sends extra data, or an infeasible topology.
+    Raises BadInput unless clients keep their own models, and for a server optimiser other than `ServerSGD()`, a
+    correction that sends extra data, or an infeasible topology.
 
     Source: Tian et al. (2024), following their released code. Differs: there epsilon is 1e-4 (here 1e-12) and biases
     are rescaled too. Without variance correction this resembles D-PSGD (Lian et al., 2017), which trains and mixes

@@ -13,7 +13,7 @@ class LabelFlip(Attack):
 
     Access: own data. Changes the labels [C, B] of the malicious clients' batches. Two classes are swapped.
 
-    Raises BadInput if `liars` is out of range.
+    Raises BadInput if `malicious` is out of range.
 
     Source: Fang et al. (2020) (the form K - 1 - y).
     """

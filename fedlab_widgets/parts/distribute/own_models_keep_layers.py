@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 @part
 class OwnModelsKeepLayers(Metered):
-    """Give every client its own model and keep some of its layers local, combining `OwnModels` and `KeepLayers`.
+    """Give every client its own model and keep some of its layers local, combining `OwnModels` and `LocalLayers`.
 
     A client's weights [P] combine its local layers, as last trained, with the other layers as the aggregator returned
     them; an absent client keeps its weights. Local layers have no communication cost. Nothing is downloaded before

@@ -61,7 +61,7 @@ class HeadThenBody(HoldsOptimiser):
         if not 0 < world.sent.width < world.layout.real.width:
             which = "no layer stays local" if world.sent.width else "all layers stay local"
             yield (f"local = head_then_body trains the local layers and then the shared ones, but {which}, so it is "
-                   "plain SGD. Set distribute to KeepLayers(layers=['@head']), as the recipe fedrep does")
+                   "plain SGD. Set distribute to LocalLayers(layers=['@head']), as the recipe fedrep does")
 
     def steps_of(self, sizes, largest):
         return sum(optimiser.steps_of(sizes, largest) for optimiser in self._phases.values())

@@ -30,7 +30,7 @@ class NextTokenLSTM(nn.Module):
 class CharLSTM(Net):
     """A stacked LSTM that predicts the next character, the standard model for federated text.
 
-    Maps token IDs [B, T], each below the number of classes K, to logits [B, K].Raises BadInput for other inputs.
+    Maps token IDs [B, T], each below the number of classes K, to logits [B, K]. Raises BadInput for other inputs.
     Source: McMahan et al. (2017) (their Shakespeare model: 8-dimensional embedding, two layers of 256 units).
     """
 

@@ -57,7 +57,7 @@ class HuggingFace(Net):
     4-bit NormalFloat without double quantisation. Activations are not quantised. It needs the `quantisation` extra.
 
     Quantisation starts from unquantised files, and rules out distilling an offsite emulator. Gradient checkpointing
-    applies to `Lora`, `SoftPrompt` and full fine-tuning on text tasks, except in blocks with hooks and in `torch.func`.
+    applies to `LoRA`, `SoftPrompt` and full fine-tuning on text tasks, except in blocks with hooks and in `torch.func`.
     The context is `max_position_embeddings`, less any positions reserved for padding: 512 of 514 for RoBERTa.
 
     On arrays, whole-number labels are token IDs unless the vocabulary also spells them all. Then 0, 1, ... stand for

@@ -42,7 +42,7 @@ class TorchModule(UserObject, Net):
       and corrections that are your own or need another pass.
 
     A module is copied, and its weights are the initial model for every seed. A function or class is called with torch
-    seeded by the run. The module must map batches [B, ...] to predictions [B, ...].Raises BadInput for a module that
+    seeded by the run. The module must map batches [B, ...] to predictions [B, ...]. Raises BadInput for a module that
     cannot be copied. Source: the user.
     """
 

@@ -25,7 +25,7 @@ class Indices(Partition):
     """Give each client the samples that you list: `partition=[[0, 1], [5, 7]]`, or a dict by client name.
 
     Indices refer to the dataset as you passed it. Unlisted samples are not trained on, and listed samples that were
-    split off as the test set stay there. `assign` returns client indices [n], with -1 for unassigned samples.Raises
+    split off as the test set stay there. `assign` returns client indices [n], with -1 for unassigned samples. Raises
     BadInput for an empty client and for indices that are repeated or out of range. Source: the user.
     """
 

@@ -26,7 +26,7 @@ class AdaptiveClip(Privatise):
     sets C_{t+1} = C_t exp(-rate (b - quantile)).
 
     The summed update [D] gets noise N(0, (z_u C_t)^2) with z_u = (z^-2 - (2 s)^-2)^(-1/2). Sum and count together then
-    cost one Gaussian mechanism with multiplier z, and accounting is as for `Gaussian`. By default s is m / 20, as in
+    cost one Gaussian mechanism with multiplier z, and accounting is as for `CentralDP`. By default s is m / 20, as in
     TensorFlow Federated and Flower, but at least z, so the count adds at most 15% to the noise on the sum for any
     cohort size. The trusted server counts from the updates it receives, so clients send nothing extra. Neighbouring
     datasets differ in one client. If `count_noise` is given without a noise multiplier or an epsilon, z is 1.

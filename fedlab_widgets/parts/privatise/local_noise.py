@@ -26,7 +26,7 @@ class LocalNoise(Privatise):
 
     Neighbouring datasets replace all data of one client, which changes its update by up to 2 clip. Participation is not
     secret. Epsilon is the worst case, for a client that participates in every round: the server does the sampling, so
-    no amplification is claimed. The mean of m updates has sqrt(m) times the noise of `Gaussian` with a trusted server.
+    no amplification is claimed. The mean of m updates has sqrt(m) times the noise of `CentralDP` with a trusted server.
 
     Raises BadInput for fields out of range and an unreachable target epsilon. Source: Dwork and Roth (2014) (both
     mechanisms), applied here to updates.
