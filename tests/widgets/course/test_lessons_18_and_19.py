@@ -1,5 +1,7 @@
 """The exercises of lessons 18 and 19 tell right from wrong, and lesson 18's bound holds."""
 
+import json
+import math
 from pathlib import Path
 
 import pytest
@@ -7,6 +9,8 @@ import torch
 
 from fedlab_widgets.course.lesson import Lesson
 from fedlab_widgets.course.questions import find
+from fedlab_widgets.course.slides import deck
+from fedlab_widgets.course.teacher import asked_in
 
 from ...cells import run_cell
 
@@ -83,11 +87,39 @@ def test_the_bound_holds_on_quadratics_and_is_not_vacuous():
         assert 0.1 < torch.stack(ratios).max() <= 1
 
 
+@pytest.mark.parametrize("steps", [1, 2, 5, 50])
+@pytest.mark.parametrize("target", [1, 0.1, 0.001])
+def test_the_corollarys_rounds_reach_the_target(steps, target):
+    random = torch.Generator().manual_seed(0)
+    curvatures = 0.1 + 3 * torch.rand(2, 1000, generator=random).double()  # [clients, problems]
+    minima = torch.randn(2, 1000, generator=random).double()
+    optimum = (curvatures * minima).sum(0) / curvatures.sum(0)
+    zeta = (curvatures * (optimum - minima)).abs().mean(0)
+    mu, smoothness = curvatures.aminmax(dim=0)
+    e0 = 5
+    c = (2 * zeta * (steps - 1) / (mu * target * steps)).clamp(min=1)
+    lr = 1 / (c * steps * smoothness)
+    rounds = (c * smoothness / mu * math.log(2 * e0 / target)).ceil()
+    assert (function(BOUND)(rounds, e0, lr, steps, mu, smoothness, zeta) <= target).all()
+
+    kept = (1 - lr * curvatures) ** steps  # a round is an affine map with the slope kept.mean(0)
+    limit = ((1 - kept) * minima).sum(0) / (1 - kept).sum(0)
+    w = limit + kept.mean(0) ** rounds * (optimum + e0 - limit)
+    assert (w - optimum).abs().max() <= target
+
+
+def test_the_slides_define_fedadam_before_they_use_it():
+    slides = deck(json.loads((COURSE / "18_convergence.ipynb").read_bytes()), asked_in)
+    first = next(slide for slide in slides if "FedAdam" in repr(slide))
+    assert first.heading == "FedAdam" and "<msqrt>" in first.text
+
+
 @pytest.mark.release
 def test_the_lessons_constants_describe_its_run(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("FEDLAB_ROUNDS", "10")
-    cells = [cell_with("18_convergence", text) for text in ("import torch", "heart = ", "zeta = ", "curves = ")]
+    monkeypatch.setenv("FEDLAB_ROUNDS", "50")
+    marks = "import torch", "heart = ", "zeta = ", "curves = ", "target = "
+    cells = [cell_with("18_convergence", text) for text in marks]
     lesson = run_cell("\n".join(cells))
     curves = lesson.curves
     constants = lesson.mu, lesson.L, lesson.zeta
@@ -96,3 +128,8 @@ def test_the_lessons_constants_describe_its_run(tmp_path, monkeypatch):
     assert curves.bound.tolist() == pytest.approx(bound.tolist())
     assert (curves.run <= curves.bound).all()
     assert curves.run.min() < lesson.e0 / 20
+    for steps in (1, 2):
+        guaranteed = lesson.rounds[steps]["guaranteed round"]
+        later = curves[(curves["local steps"] == steps) & (curves["round"] >= guaranteed)]
+        assert lesson.rounds[steps]["measured round"] < guaranteed and later.bound.max() <= lesson.target
+    assert lesson.rounds[5]["guaranteed round"] == "none"
