@@ -153,11 +153,13 @@ def __getattr__(name: str) -> typing.Any:
         return sorted({*_AT_ONCE, *_LATER, *_CLASSES, *_aliases.PUBLIC_NAMES.values()})
     if name in _FOLDERS:
         return import_module(f".parts.{name}", __name__)
-    if _aliases.source_name(name) in _CLASSES:
-        return _CLASSES[_aliases.source_name(name)].load()
+    if name in _CLASSES:
+        return _CLASSES[name].load()
+    if (ours := _aliases.source_name(name)) in (*_AT_ONCE, *_LATER, *_CLASSES):
+        return getattr(sys.modules[__name__], ours)
     if name in old_paths.OLD or name == "contrib":
         return import_module(f".{name}", __name__)
-    raise _missing_attribute(__name__, name)
+    raise _missing_attribute(__name__, name, _index.completions)
 
 
 def __dir__() -> list[str]:

@@ -828,5 +828,22 @@ DynamicRegularizer = DynamicRegulariser
 NormalizeSteps = NormaliseSteps
 Quantize = Quantise
 Centralized = Centralised
+DirichletPartitioner = Dirichlet
+IidPartitioner = IID
+PathologicalPartitioner = LabelsPerClient
+LogisticRegression = Logistic
+FedMedian = Median
+NaturalIdPartitioner = Natural
+DPSGD = PrivateSGD
+SecAgg = SecureSum
+ShardPartitioner = Shards
+FedTrimmedAvg = TrimmedMean
+from_numpy = from_arrays
+from_tensors = from_arrays
+from_dataset = from_datasets
+from_csv = from_file
+from_dataframe = from_frame
+from_pandas = from_frame
+load_run = open_run
 
 __version__: str

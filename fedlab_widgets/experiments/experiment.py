@@ -215,10 +215,10 @@ class Experiment(Constructor, init=False):
         if not positional and keywords.keys() <= {*cls.model_fields, "method"}:
             return keywords
         from .editing import edit
-        from .path_aliases import PER_ROUND, rooted
+        from .path_aliases import depends_on_parts, rooted
 
         paths = {key: rooted(key) for key in keywords}
-        later = {key: value for key, value in keywords.items() if "." in paths[key] or paths[key] == PER_ROUND}
+        later = {key: value for key, value in keywords.items() if "." in paths[key] or depends_on_parts(paths[key])}
         whole = renamed({key: value for key, value in keywords.items() if key not in later}, paths)
         whole = spec_arguments(Experiment, positional, whole)
         return fields_of(edit(validated(whole, Unchecked), later, Unchecked)) if later else whole
@@ -295,8 +295,8 @@ class Experiment(Constructor, init=False):
         Args:
             **changes: New values by field name or path. `local__lr=0.01` is `**{"local.lr": 0.01}`, and list items are
                 addressed by index, as in `local.correct.0.mu`. `clients_per_round` samples that many clients
-                uniformly. The optimiser's `lr`, `batch`, `epochs`, `steps`, `momentum` and `weight_decay`, and the
-                partition's `clients`, need no path.
+                uniformly. Common settings such as `lr`, `batch`, `clients`, `alpha`, `mu` and `epsilon` need no
+                path, if a part of the experiment has them.
                 Setting one of two alternatives (`local.steps`, `privatise.epsilon`) clears the
                 other. `method` replaces the whole method and keeps the setting; `method.mu` sets one of its arguments.
 

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
+from functools import lru_cache
+from numbers import Integral
 from typing import Any
 
 from ..core.errors import BadInput
-from ..core.spec.aliases import TABLE, exact_paths, field_called, fields_with_slots, may_be_alias, renamed
-from ..core.spec.part import Spec
+from ..core.spec.aliases import TABLE, exact_paths, field_called, fields_with_slots, may_be_alias, public_path, renamed
+from ..core.spec.part import Spec, paths_in
 from ..core.user_code.user_function import UserFunction
 from ..parts.local.base import Local
 from ..parts.schedule.samplers import Fixed
+from .changes import OPTIMISER
 from .experiment import Experiment, Unchecked
 from .paths import has_path, value_at
 
@@ -37,6 +40,7 @@ def our_changes(e: Experiment, changes: Mapping[str, Any]) -> dict[str, Any]:
     ours = renamed(changes, {key: our_path(path, [e]) for key, path in paths.items()})
     if PER_ROUND not in paths.values():
         return ours
+    check_count(ours[SAMPLED])
     sampler = sampler_with_count(e)
     if sampler and SAMPLER in ours:
         raise BadInput(f"{PER_ROUND} and {SAMPLER} both choose how clients are sampled; give only one of them")
@@ -56,17 +60,20 @@ def rooted(key: str) -> str:
 
 
 def depends_on_parts(path: str) -> bool:
-    """Whether a path's meaning is known only from the parts, because one of them may have a field of that name."""
-    return path == PER_ROUND or isinstance(path, str) and any(map(may_be_alias, path.split(".")[1:]))
+    """Whether a path's meaning is known only from the parts: it lacks its slot, or a step may be an alias."""
+    if not isinstance(path, str):
+        return False
+    return path == PER_ROUND or bool(_settings_called(path)) or any(map(may_be_alias, path.split(".")[1:]))
 
 
 def our_path(path: str, experiments: Sequence[Experiment]) -> str:
-    """Resolve the aliases after a path's first step. It stays as it is if one of the experiments has it."""
+    """Resolve a path with the parts of these experiments. It stays as it is if one has it, or if none has a meaning."""
     if path == PER_ROUND:
         return SAMPLED
     if not depends_on_parts(path):
         return path
-    meanings = [meaning for e in experiments if (meaning := _meaning(path, e))]
+    find = _meaning if "." in path else _only_setting
+    meanings = [meaning for e in experiments if (meaning := find(path, e))]
     return path if path in meanings or not meanings else meanings[0]
 
 
@@ -78,6 +85,40 @@ def sampler_with_count(e: Experiment) -> dict[str, Any]:
             "schedule=fl.Synchronous()"
         )
     return {} if has_path(e, SAMPLED) else {SAMPLER: Fixed()}
+
+
+def check_count(count: Any) -> None:
+    """A float is refused even if it is whole, since 1.0 is more likely to mean all clients than one."""
+    if isinstance(count, bool) or not isinstance(count, Integral) or count < 1:
+        raise BadInput(
+            f"{PER_ROUND} = {count!r:.40} must be a number of clients, as an integer of at least 1; for all clients, "
+            "use schedule__sampler=fl.AllClients()"
+        )
+
+
+@lru_cache(maxsize=1024)
+def _settings_called(key: str) -> tuple[tuple[str, str], ...]:
+    """The slot and field of each setting of a part that the table knows under this keyword."""
+    paths = [path.split(".") for path in TABLE["keywords"] if path.endswith(f".{key}") or path in exact_paths(key)]
+    return () if key in ROOTS or "." in key else tuple((steps[-2], steps[-1]) for steps in paths if len(steps) > 1)
+
+
+def _only_setting(key: str, e: Experiment) -> str:
+    """The path of the one setting of an experiment that has this keyword; "" if there is none."""
+    holders = {path.replace(f".{OPTIMISER}", ""): part for path, part in paths_in(e)}
+    found = {
+        f"{path}.{field}": f"{slot}.{field}"
+        for path, part in holders.items()
+        for slot, field in _settings_called(key)
+        if part.slot == slot and field in type(part).model_fields
+    }
+    if len(found) > 1:
+        raise BadInput(f"{key} may mean {' or '.join(map(public_path, found))}; give the whole path")
+    if not found:
+        return ""
+    ((path, setting),) = found.items()
+    # The method's own argument also reaches the other methods of a sweep, wherever they keep it.
+    return f"method.{setting.partition('.')[2]}" if setting in fields_with_slots(type(e.method)) else path
 
 
 def _meaning(path: str, e: Experiment) -> str:

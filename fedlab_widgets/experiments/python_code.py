@@ -9,16 +9,19 @@ from contextvars import ContextVar
 from typing import Any
 
 from ..core.errors import BadInput
-from ..core.spec.aliases import public_field, public_name, public_path
+from ..core.spec.aliases import public_field, public_name, public_path, renamed
 from ..core.spec.auto import as_written, written_alike
 from ..core.spec.part import Part, Spec
 from ..core.spec.spec_text import non_default_fields
 from ..core.user_code.user_objects import UserObject
+from ..parts.schedule.lockstep import Lockstep
+from ..parts.schedule.samplers import Fixed
 from ..parts.task.arrays import Arrays
 from .editing import edit, removal
 from .experiment import Experiment
 from .methods.named import FedAvg
 from .methods.swap import separate
+from .path_aliases import PER_ROUND
 from .reading_code import reading_of
 from .supplied import is_supplied, settings_of
 
@@ -103,7 +106,16 @@ def leads_to(start: Experiment, changes: dict[str, Any], wanted: Experiment) -> 
 
 
 def experiment_arguments(experiment: Any) -> dict[str, Any]:
-    """The constructor's arguments, with `method` if the method has a name."""
+    """The constructor's arguments, with `method` if the method has a name, and `clients_per_round` if it suffices."""
+    arguments = _arguments_by_slot(experiment)
+    schedule = arguments.get("schedule")
+    count = dict(dict(schedule or {}).get("sampler") or {}).get("m")
+    if count and schedule == Lockstep(sampler=Fixed(m=count)) and schedule == experiment.schedule:
+        return renamed(arguments | {"schedule": count}, {"schedule": PER_ROUND})
+    return arguments
+
+
+def _arguments_by_slot(experiment: Any) -> dict[str, Any]:
     with suppress(BadInput):
         method = experiment.method
         setting = {name: value for name, value in _given(separate(experiment)[1]).items() if name != "name"}
@@ -248,10 +260,12 @@ def _tidy(cls: type[Spec], given: dict) -> dict:
 
 
 def _changed(changes: dict, method: str = ".changed") -> str:
-    """`.changed(rounds=3)`, or `.changed(**{"local.lr": 0.05})` where a path leads into a part."""
+    """`.changed(rounds=3, local__lr=0.05)`. Paths that cannot be written so go into a dictionary."""
     changes = {public_path(path): value for path, value in changes.items()}
-    if all(name.isidentifier() for name in changes):
-        return _call(method, changes, 0)
+    keywords = {path.replace(".", "__"): value for path, value in changes.items()}
+    if all(name.isidentifier() and name.split("__") == path.split(".")
+           for name, path in zip(keywords, changes, strict=False)):
+        return _call(method, keywords, 0)
     line = ", ".join(f"{_plain(path)}: {source_of(value, 0)}" for path, value in changes.items())
     if len(line) < WIDTH and "\n" not in line:
         return f"{method}(**{{{line}}})"

@@ -7,6 +7,7 @@ which keeps pandas, Plotly, the widgets and research code out of `import fedlab_
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Never, overload
@@ -19,6 +20,7 @@ from ..core.errors import BadInput
 from ..core.events import Event, RoundEnded
 from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import parts_in
+from ..core.spec.synonyms import member_hint, missing_member
 from ..core.types import Stop, never
 from ..core.user_code.cpu_only import cpu_only
 from ..core.user_code.user_objects import UserObject, refreshed
@@ -70,6 +72,13 @@ class Run(StoredRun):
         rounds_done = sum(isinstance(event, RoundEnded) for event in self.events)
         selection = f", round {self.selected_round} selected" if self.selected_round else ""
         return f"<Run {self.path} {self.status}, {rounds_done} of {self.experiment.rounds} rounds{selection}>"
+
+    if not TYPE_CHECKING:  # with it, type checkers would accept any attribute
+
+        def __getattr__(self, name):
+            if hasattr(type(self), name):  # a property has failed, and says why
+                return object.__getattribute__(self, name)
+            raise missing_member(self, name, member_hint("run", name))
 
     def _repr_html_(self) -> str:
         """What a cell shows that ends with a run: what it came to, and its accuracy by round."""
@@ -233,11 +242,12 @@ class Run(StoredRun):
 
     # Figures and pages
 
-    def plot(self, metric: str | None = None, x: str = "rounds") -> Figure:
-        """Plot one column of `history`. With several seeds, it shows their mean and standard deviation.
+    def plot(self, metric: str | Sequence[str] | None = None, x: str = "rounds") -> Figure:
+        """Plot a column of `history`. With several seeds, it shows their mean and standard deviation.
 
         Args:
-            metric: The column, such as "accuracy", "loss" or "epsilon". By default the task's primary metric.
+            metric: The column, such as "accuracy", "loss" or "epsilon", or a list of columns. By default the task's
+                primary metric.
             x: The horizontal axis: "rounds", "MB", "seconds" or "time" (virtual), all of the first seed.
 
         Returns:

@@ -9,7 +9,7 @@ from typing import Any
 from ..core.errors import BadInput
 from ..core.spec.aliases import renamed
 from ..experiments.experiment import Experiment
-from ..experiments.path_aliases import PER_ROUND, depends_on_parts, our_path, rooted, sampler_with_count
+from ..experiments.path_aliases import PER_ROUND, check_count, depends_on_parts, our_path, rooted, sampler_with_count
 from .sweep_grid import by_name
 from .sweep_methods import changed
 
@@ -28,6 +28,9 @@ def with_our_paths(experiment: Experiment, axes: Any, tune: Any) -> tuple[Experi
         rows = [experiment]
         if isinstance(axes, Mapping):
             axes = {key: list(values) if isinstance(values, Iterator) else values for key, values in axes.items()}
+            for key in (key for key in axes if paths[key] == PER_ROUND):
+                for count in by_name(key, axes[key], experiment).values():
+                    check_count(count)
             rows += _rows(experiment, {paths[key]: values for key, values in axes.items()})
         paths = {key: our_path(path, rows) for key, path in paths.items()}
     axes, tune = (renamed(each, paths) if isinstance(each, Mapping) else each for each in (axes, tune))

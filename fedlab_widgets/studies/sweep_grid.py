@@ -28,6 +28,7 @@ from ..compat.sweep_stored import earlier_row, specs_below, with_earlier_default
 from ..core.data.headline import Headline
 from ..core.errors import BadInput
 from ..core.events import Event
+from ..core.spec.aliases import public_field
 from ..core.spec.data_fields import shown
 from ..core.spec.part import Part, Spec, registered
 from ..core.spec.problem import problems_of
@@ -414,7 +415,7 @@ def _with_arguments(name: str, value: Any, namesakes: list[Any]) -> str:
         return name
     differing = [(field, shown(own, type(value), field)) for field, own in value
                  if type(own) in (int, float, str, bool) and any(dict(each).get(field) != own for each in namesakes)]
-    return " ".join([name, *(f"{field}={own}" for field, own in differing)])
+    return " ".join([name, *(f"{public_field(type(value), field)}={own}" for field, own in differing)])
 
 
 def _name_of(value: Any, hide: bool = True) -> str:

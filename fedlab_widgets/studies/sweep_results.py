@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..core.data.headline import Headline
 from ..core.errors import BadInput
+from ..core.spec.synonyms import member_hint, missing_member
 from ..drawing.chart import Axis, Chart, titled
 from ..drawing.spreadsheet import ENCODING, csv_text
 from ..experiments.experiment import Experiment
@@ -88,6 +89,12 @@ class Sweep:
         except BadInput:   # no run has the metric: what there is
             shown = {"text/html": self.data.to_html(max_rows=60, index=False)}
         return shown | {"text/plain": repr(self)}
+
+    if not TYPE_CHECKING:   # with it, type checkers would accept any attribute
+        def __getattr__(self, name):
+            if hasattr(type(self), name):   # a property has failed, and says why
+                return object.__getattribute__(self, name)
+            raise missing_member(self, name, member_hint("sweep", name))
 
     def table(self, read: str | Sequence[str] | None = None, formatted: bool = False) -> pd.DataFrame:
         """One or several metrics over the seeds.

@@ -10,7 +10,7 @@ from fedlab_widgets.core.spec.aliases import TABLE, field_called, fields_with_sl
 from fedlab_widgets.core.spec.auto import auto_fields
 from fedlab_widgets.core.spec.part import Spec
 from fedlab_widgets.core.spec.plain_signature import _type_name
-from fedlab_widgets.experiments.path_aliases import PER_ROUND, ROOTS, rooted
+from fedlab_widgets.experiments.path_aliases import PER_ROUND, ROOTS, depends_on_parts, rooted
 
 SYNONYMS = sorted({name for path, others in TABLE["keywords"].items() for name in others.split()})
 PLAIN_TYPE = re.compile(r"((int|float|bool|None)( \| |$))+")
@@ -27,7 +27,8 @@ def aliases_of(cls):
     names = [*SYNONYMS, *(path.rpartition(".")[2] for path in TABLE["keywords"]), *cls.model_fields]
     names = sorted({*names, *map(american, names)} - cls._arguments().keys())
     if cls is fl.Experiment:
-        return {name: rooted(name) for name in names if rooted(name).partition(".")[0] in ROOTS}
+        paths = {name: rooted(name) for name in names}
+        return {name: path for name, path in paths.items() if path.partition(".")[0] in ROOTS or depends_on_parts(path)}
     found = {name: field_called(name, fields_with_slots(cls)) for name in names}
     per_round = {PER_ROUND: PER_ROUND} if cls is fl.Synchronous else {}
     return {name: field for name, field in found.items() if field != name} | per_round

@@ -48,7 +48,7 @@ def test_ticks_reach_the_kernel_and_come_back(cell):
     box(page, "client 7 is malicious").check()
     page.page.get_by_text("9 of 10 included; 1 malicious (Sign flipping).").wait_for()
     assert kernel(page, "print(form.experiment.schedule.clients, form.experiment.attack)") == (
-        "(0, 1, 2, 4, 5, 6, 7, 8, 9) SignFlip(liars=(7,))")
+        "(0, 1, 2, 4, 5, 6, 7, 8, 9) SignFlip(malicious=(7,))")
     kernel(page, "form.settings.submit({'partition.clients': 5})")
     page.page.get_by_text("4 of 5 included; none malicious.").wait_for()
     assert page.page.locator(".flc tbody tr").count() == 5

@@ -1,6 +1,8 @@
 """Exact synonyms, other spellings and positional arguments give the very value that our own names give."""
 
 import json
+import re
+import warnings
 
 import numpy as np
 import pandas as pd
@@ -14,6 +16,7 @@ from ..api.constructor_stubs import aliases_of, american
 
 QUICK = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), net=fl.Logistic(), rounds=2)
 FRAME = pd.DataFrame({"a": np.linspace(-1, 1, 40), "g": [*"uuvv"] * 10, "out": [0, 1] * 20})
+PRIVATE = QUICK.changed(local=fl.SGD(lr=0.2).private(8), partition=fl.Dirichlet(clients=4), attack=fl.LabelFlip())
 SAMPLES_TWO = fl.Lockstep(sampler=fl.Fixed(m=2))
 
 
@@ -62,7 +65,14 @@ def test_a_class_has_two_names_and_shows_one(name, public):
         ("QUICK.changed(attack='sign_flip', attack__malicious=0.5)", "QUICK.changed(attack=fl.SignFlip(liars=0.5))"),
         ("QUICK.changed(clients_per_round=2)", "QUICK.changed(schedule=SAMPLES_TWO)"),
         ("fl.recipe('fedprox').changed(num_rounds=3)", "fl.recipe('fedprox').changed(rounds=3)"),
-        ("fl.from_frame(FRAME, target='out', group='g')", "fl.from_frame(FRAME, 'out', sensitive='g')"),
+        ("fl.IidPartitioner(num_partitions=5)", "fl.IID(clients=5)"),
+        ("fl.MLP(16)", "fl.MLP(hidden=(16,))"),
+        ("QUICK.changed(strategy=fl.FedAdam())", "QUICK.changed(method=fl.FedAdam())"),
+        ("PRIVATE.changed(target_epsilon=2)", "PRIVATE.changed(local__epsilon=2)"),
+        ("PRIVATE.changed(alpha=2, malicious=0.5)", "PRIVATE.changed(partition__alpha=2, attack__liars=0.5)"),
+        ("PRIVATE.changed(method=fl.GCE(), epsilon=2)", "PRIVATE.changed(method=fl.GCE(), local__epsilon=2)"),
+        ("fl.Experiment(method=fl.FedProx(), mu=2)", "fl.Experiment(method=fl.FedProx(mu=2))"),
+        ("fl.from_dataframe(FRAME, target='out', group='g')", "fl.from_frame(FRAME, 'out', sensitive='g')"),
     ],
 )
 def test_other_names_give_the_same_value(theirs, ours):
@@ -103,6 +113,11 @@ def test_every_alias_and_main_argument_of_every_class_reaches_its_field():
         "QUICK.changed(local__batch=8, local__batch_size=8)",
         "QUICK.changed(clients_per_round=2, schedule__sampler='poisson')",
         "QUICK.changed(clients_per_round=2, method=fl.FedBuff(size=2))",
+        "QUICK.changed(clients_per_round=1.0)",
+        "fl.sweep(QUICK, {'clients_per_round': [2, 1.0]})",
+        "QUICK.changed(epsilon=3)",
+        "QUICK.changed(aggregate=fl.FedMGDA(), epsilon=0.5)",
+        "PRIVATE.changed(encode=fl.TopK(), fraction=0.5)",
         "fl.from_frame(FRAME, 'out', target='out')",
         "fl.sweep(QUICK, {'rounds': [1], 'num_rounds': [1]})",
     ],
@@ -162,6 +177,7 @@ def test_generated_code_has_the_public_names_and_stored_keys_stay():
     exec(code, names)
     assert names["experiment"] == e and e.attack.malicious == 0.5
     assert not any(old in code for old in ("Lockstep", "Fixed", "LocalNoise", "liars"))
+    assert "clients_per_round=2" in code
     stored = json.loads(e.to_json())
     assert (stored["schedule"]["part"], stored["privatise"]["part"]) == ("lockstep", "local_noise")
     assert stored["attack"]["liars"] == 0.5
@@ -177,3 +193,29 @@ def test_an_assignment_is_refused_and_changes_nothing():
         with pytest.raises(fl.BadInput):
             setattr(spec, name, 7)
         assert getattr(spec, name) != 7
+
+
+def test_a_keyword_without_its_slot_is_tuned_for_the_methods_that_have_it(tmp_path):
+    axes, options = {"strategy": [fl.FedAvg(), fl.FedProx()]}, {"seeds": 1, "tune_seeds": 1, "progress": False}
+    with warnings.catch_warnings(action="ignore"):  # the best value is at an end of so small a grid
+        found = fl.sweep(QUICK, axes, out=tmp_path, tune={"proximal_mu": [0.01, 1.0]}, **options)
+    assert found.data["method.mu"].notna().tolist() == [False, True]
+
+
+def test_the_lab_shows_a_setting_under_any_name(tmp_path):
+    lab = fl.Lab(QUICK, show=["clients_per_round", "learning_rate", "local__batch_size"], out=tmp_path)
+    assert lab.form.only == ("schedule.sampler.m", "local.lr", "local.batch")
+    lab.close()
+
+
+def test_the_advice_for_a_missing_member_names_members_that_exist(tmp_path):
+    run = fl.run(QUICK.changed(clients_per_round=9), tmp_path / "run", progress=False)
+    assert "9" not in run.methods_text().partition("In each round")[2].partition(";")[0], "there are four clients"
+    owners = {"run": run, "sweep": fl.sweep(QUICK, seeds=1, out=tmp_path / "sweep", progress=False), "spec": QUICK}
+    for kind, entries in TABLE["members"].items():
+        for advice, names in entries.items():
+            for owner, member in re.findall(r"\b(run|sweep|experiment|fl)\.(\w+)", advice):
+                assert hasattr({**owners, "experiment": QUICK, "fl": fl}[owner], member), advice
+            for name in names.split():
+                with pytest.raises(AttributeError, match=re.escape(advice)):
+                    getattr(owners[kind], name)

@@ -32,7 +32,7 @@ VALUES = {
 SETTINGS = sorted({name for path, others in (*KEYWORDS.items(), *NEAR.items())
                    if not path.startswith(("task.", "run."))
                    for name in (path.split(".")[-1], *others.split())}
-                  - {*synonyms._VALUES, "beta", "labels", "name", "metrics", "column", "partition_by", "strategy"})
+                  - {*synonyms._VALUES, "beta", "labels", "name", "metrics", "column", "partition_by", "random_state"})
 
 
 def hint(call, *arguments, **keywords):
@@ -169,7 +169,7 @@ def test_names_of_other_libraries_lead_to_ours():
     for ours, others in TABLE["attributes"].items():
         assert callable(eval(ours))
         for name in others.split():
-            with pytest.raises(AttributeError, match=f"{ours}$"):
+            with pytest.raises(AttributeError, match=f"{re.escape(ours)}$"):
                 getattr(fl, name)
     with pytest.raises(AttributeError, match=r"fl\.FedAvg"):
         _ = fl.server.strategy

@@ -23,7 +23,9 @@ def test_every_column_with_numbers_is_drawn_in_its_rounds(tmp_path):
     assert list(line.x) == [2, 4] and list(line.y) == pytest.approx(100 * run.history.accuracy.dropna())
     sent = (run.history.bytes_up + run.history.bytes_down).cumsum() / 1e6
     assert run.plot("loss", x="MB").data["MB"].tolist() == sent[[1, 3]].tolist()
-    for arguments in (["lost"], ["unique"], [["loss"]], ["loss", "epochs"]):
+    both = run.plot(["loss", "bytes_up"])
+    assert [len(line.x) for line in both.figure.data] == [2, 4] and len(both.data) == 4
+    for arguments in (["lost"], ["unique"], [["loss", 3]], ["loss", "epochs"]):
         with pytest.raises(fl.BadInput):
             run.plot(*arguments)
 
@@ -32,4 +34,4 @@ def test_several_seeds_give_their_mean_and_standard_deviation(tmp_path):
     run = fl.run(QUICK, tmp_path / "run", seeds=3, workers=1, progress=False)
     losses = [each.history.loss.iloc[-1] for each in (run, *run.replicates)]
     last = run.plot("loss").data.iloc[-1]
-    assert (last["loss"], last["std"]) == pytest.approx((np.mean(losses), np.std(losses, ddof=1)))
+    assert (last["loss"], last["loss std"]) == pytest.approx((np.mean(losses), np.std(losses, ddof=1)))

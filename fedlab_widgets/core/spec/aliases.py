@@ -19,6 +19,7 @@ from ..imports import PACKAGE
 TABLE = tomllib.loads(Path(__file__).with_name("synonyms.toml").read_text(encoding="utf-8"))
 PUBLIC_NAMES: dict[str, str] = TABLE["classes"]
 _SOURCE_NAMES = {public: name for name, public in PUBLIC_NAMES.items()}
+_SOURCE_NAMES |= {other: name for name, others in TABLE["other_names"].items() for other in others.split()}
 _AMERICAN = re.compile("|".join(TABLE["spellings"]), re.IGNORECASE)
 
 
@@ -35,7 +36,7 @@ def our_spelling(name: str) -> str:
 
 
 def source_name(name: str) -> str:
-    """The name in the source of the class that a user asks for.
+    """The name in the source of the class or function that a user asks for.
 
     >>> source_name("CentralDP"), source_name("Quantize"), source_name("Krum")
     ('Gaussian', 'Quantise', 'Krum')

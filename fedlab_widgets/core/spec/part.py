@@ -26,6 +26,7 @@ from pydantic import (
     model_validator,
 )
 from pydantic_core import InitErrorDetails, PydanticCustomError
+from torch.optim import Optimizer
 
 from ...compat.former_default import FormerDefault
 from ...compat.full_text import FULL_TEXT
@@ -33,7 +34,17 @@ from ..errors import BadInput
 from ..federation import Federation
 from ..imports import PACKAGE, is_parts_module
 from . import index
-from .aliases import PUBLIC_NAMES, our_spelling, public_field, public_name, public_path, spec_arguments
+from .aliases import (
+    PUBLIC_NAMES,
+    field_called,
+    fields_with_slots,
+    may_be_alias,
+    our_spelling,
+    public_field,
+    public_name,
+    public_path,
+    spec_arguments,
+)
 from .auto import auto_names, set_auto
 from .data_fields import shown
 from .field_errors import field_at, sentence
@@ -43,7 +54,7 @@ from .problem import Problem
 from .saved_spec import BUILT_IN, SavedSpec
 from .spec_help import document_fields
 from .spec_text import Call, keyword_texts, non_default_fields
-from .synonyms import misplaced_hint, part_hint
+from .synonyms import member_hint, misplaced_hint, missing_member, part_hint
 
 if TYPE_CHECKING:
     from pydantic._internal._model_construction import ModelMetaclass
@@ -97,7 +108,16 @@ class Spec(BaseModel, metaclass=_SpecType):
     # Tells pydantic that nested validation need not come through here: inside an experiment errors keep their path.
     __init__.__pydantic_base_init__ = True
 
-    if not TYPE_CHECKING:   # with it, type checkers would accept any assignment
+    if not TYPE_CHECKING:   # with these, type checkers would accept any attribute
+        def __getattr__(self, name):
+            try:
+                return super().__getattr__(name)
+            except AttributeError:
+                if hasattr(type(self), name):   # a property has failed, and says why
+                    raise
+                field = field_called(name, fields_with_slots(type(self))) if may_be_alias(name) else name
+                raise missing_member(self, name, member_hint("spec", name) if field == name else field) from None
+
         def __setattr__(self, name, value):
             try:
                 super().__setattr__(name, value)
@@ -602,14 +622,14 @@ def slot(base: type[Part]):
         if isinstance(value, str):
             value = {"part": value}
         if not isinstance(value, dict) or "part" not in value:
+            if advice := misplaced_hint(value):
+                raise PydanticCustomError("worded", "{text}", {"text": advice})
             try:
                 other_part = Spec in getattr(value, "__mro__", type(value).__mro__)
                 if not other_part and (wrapped := base.coerce(value)) is not None:
                     return wrapped
             except BadInput as error:
                 raise PydanticCustomError("worded", "cannot be used: {text}", {"text": str(error)}) from None
-            if advice := misplaced_hint(value):
-                raise PydanticCustomError("worded", "{text}", {"text": advice})
             raise PydanticCustomError(
                 "worded", "is not a valid {slot} part; expected a part, a name, or a dict whose \"part\" is "
                 "one of {names}", {"slot": base.slot, "names": ", ".join(_choices(base.slot))})
@@ -670,6 +690,6 @@ def _shown(value: Any) -> str:
     """A wrong value beside its field; of a whole object only its name, or it would bury the sentence."""
     if isinstance(value, dict):
         return f" = {value['part']!r:.60}" if "part" in value else ""
-    if callable(value):
+    if callable(value) or isinstance(value, Optimizer):
         return f" = {getattr(value, '__name__', type(value).__name__)}"
     return "" if isinstance(value, BaseModel) else f" = {value!r:.60}"

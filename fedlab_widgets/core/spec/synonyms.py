@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container
+import difflib
+from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
+from functools import lru_cache
 from typing import Any
 
 from torch.optim import SGD, Adam, AdamW, Optimizer
 
 from .aliases import TABLE as _TABLE
-from .aliases import our_spelling, public_path
+from .aliases import our_spelling, public_name, public_path
 
 _METHODS, _PART_NAMES = _TABLE["methods"], _TABLE["part_names"]
 # Our value as code, for the keywords whose value means something else there.
@@ -72,10 +74,26 @@ def _change(path: str, code: str) -> str:
     return f"{path.replace('.', '__')}={code}"
 
 
-def missing_attribute(module: str, name: str) -> AttributeError:
-    """The error for a name that a module lacks, with ours if another library has that name."""
+def missing_attribute(module: str, name: str, names: Callable[[], Iterable[str]] = tuple) -> AttributeError:
+    """The error for a name that a module lacks, with ours if another library has that name or one is similar."""
     hint = "".join(f"; use {ours}" for ours, others in _TABLE["attributes"].items() if name in others.split())
+    if not hint and not name.startswith("_"):
+        by_lower_case = {other.lower(): other for other in names()}
+        if similar := difflib.get_close_matches(name.lower(), by_lower_case, 3):
+            hint = f"; did you mean {' or '.join(f'fl.{by_lower_case[other]}' for other in similar)}?"
     return AttributeError(f"module {module!r} has no attribute {name!r}{hint}")
+
+
+@lru_cache(maxsize=1024)   # `hasattr` asks often
+def member_hint(kind: str, name: str) -> str:
+    """What to write instead of a member that a "run", "sweep" or "spec" lacks; "" if the name is unknown."""
+    entries = _TABLE["members"][kind].items()
+    return next((ours for ours, others in entries if our_spelling(name) in others.split()), "")
+
+
+def missing_member(owner: object, name: str, hint: str) -> AttributeError:
+    text = f"{public_name(type(owner))!r} object has no attribute {name!r}"
+    return AttributeError(f"{text}; use {hint}" if hint else text, name=name, obj=owner)
 
 
 def part_hint(slot: str, name: str) -> str:
@@ -97,10 +115,11 @@ def misplaced_hint(value: Any) -> str:
     """What to do with a whole method, or one of PyTorch's optimisers, that was given as a part; "" for other values."""
     if advice := getattr(value, "_advice_in_slot", ""):
         return advice
-    if not isinstance(value, Optimizer):
+    cls = value if isinstance(value, type) else type(value)
+    if not issubclass(cls, Optimizer):
         return ""
-    names = [name for name in ("lr", "momentum", "weight_decay") if name in value.defaults]
-    settings = ", ".join(f"{name}={value.defaults[name]}" for name in names)
-    if type(value) in (SGD, Adam, AdamW):
-        return f"is bound to one model, but each client needs its own; use local=fl.{type(value).__name__}({settings})"
-    return "is bound to one model; create it in a function train(model, loader, client), and pass that as local"
+    given = {} if value is cls else value.defaults
+    settings = ", ".join(f"{name}={given[name]}" for name in ("lr", "momentum", "weight_decay") if name in given)
+    if cls in (SGD, Adam, AdamW):
+        return f"is PyTorch's optimiser for one model; use local=fl.{cls.__name__}({settings})"
+    return "is PyTorch's optimiser for one model; create it in train(model, loader, client), and pass that as local"

@@ -203,6 +203,8 @@ def as_method(value: Any) -> Algorithm:
         if value.slot not in Algorithm.model_fields:
             raise BadInput(f"method = {part_label(value)} is not a method; give it as {value.slot}")
         return named({**value.method_parts, value.slot: value})
+    if not callable(value) and (aggregator := Aggregate.coerce(value)):   # one of Flower's strategies
+        return named({"aggregate": aggregator})
     if not callable(value) or isinstance(value, (type, nn.Module)):
         raise BadInput(f"method = {value!r:.60} is not a method; give one such as fl.FedProx(mu=0.1), an fl.Method, "
                        'or the method of a recipe, as in fl.recipe("krum").method')

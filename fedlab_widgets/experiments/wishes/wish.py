@@ -333,7 +333,8 @@ def _why(path: str, reasons: list[tuple[str, str]]) -> str:
 def _brief(value: Any) -> str:
     if isinstance(value, Part):
         fields = [f"{public_field(type(value), name)}={_brief(getattr(value, name))}"
-                  for name, info in type(value).model_fields.items() if getattr(value, name) not in (info.default, None)]
+                  for name, info in type(value).model_fields.items()
+                  if getattr(value, name) not in (info.default, None)]
         return value.name + (f"({', '.join(fields)})" if fields else "")
     if isinstance(value, tuple):
         return f"[{', '.join(map(_brief, value))}]"

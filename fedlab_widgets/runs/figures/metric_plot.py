@@ -1,13 +1,15 @@
-"""The figure of `Run.plot`: one column of the history over the rounds."""
+"""The figure of `Run.plot`: columns of the history over the rounds."""
 
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
+from typing import Any
 
 import pandas as pd
 
 from ...core.errors import BadInput
-from ...drawing.chart import Axis, Band, Chart, Line, Mark, Points
+from ...drawing.chart import Axis, Band, Chart, Line, Mark, Points, style
 from ...drawing.figure import Figure
 from ...drawing.plotly_figure import plotly_figure
 from ..report.headline_metric import headlines_of
@@ -25,40 +27,47 @@ PER_ROUND = {
 }
 
 
-def metric_plot(run: StoredRun, column: str | None, x: str) -> Figure:
+def metric_plot(run: StoredRun, metric: str | Sequence[str] | None, x: str) -> Figure:
     """See `Run.plot`."""
     if not run.rows:
         raise BadInput(f"{run.path} has no finished round to plot yet")
     primary = PrimaryMetric.of(run.events)
-    column = primary.name if column is None else column
-    table = _table(run, column, x)
-    metric = describe(column, primary, headlines_of(run.experiment, run.events))
-    across = table[AXES[x][0]].tolist()
-    mean = metric.factor * table[column]
-    marks: list[Mark] = [Line(across, mean.tolist(), 2.5, name=metric.label, colour="blue", legend=False)]
-    if len(table) == 1:  # a line through one point is invisible
-        marks.append(Points(across, mean.tolist(), colour="blue"))
-    values, note = mean.tolist(), ""
-    if run.replicates:
-        deviation = metric.factor * table["std"].fillna(0)
-        low, high = (mean - deviation).tolist(), (mean + deviation).tolist()
-        marks.insert(0, Band(across, low, high, colour="blue", opacity=0.2))
-        values, note = low + high, f"Mean ± standard deviation of {1 + len(run.replicates)} seeds."
-    horizontal = Axis.between(across[0], across[-1], AXES[x][1], whole=x == "rounds")
-    vertical = Axis.around(values, PER_ROUND.get(column, metric.title))
-    return Figure(column, plotly_figure(Chart(horizontal, vertical, marks, note=note)), table)
+    columns = [*metric] if isinstance(metric, (list, tuple)) and metric else [metric or primary.name]
+    table = _table(run, columns, x)
+    metrics = [describe(column, primary, headlines_of(run.experiment, run.events)) for column in columns]
+    marks: list[Mark] = []
+    values: list[float] = []
+    for i, each in enumerate(metrics):
+        rounds = table.dropna(subset=each.name)
+        across, mean = rounds[AXES[x][0]].tolist(), each.factor * rounds[each.name]
+        colour, dash = style(i)["colour"], style(i)["dash"]
+        values += mean.tolist()
+        if run.replicates:
+            deviation = each.factor * rounds[f"{each.name} std"].fillna(0)
+            low, high = (mean - deviation).tolist(), (mean + deviation).tolist()
+            marks.append(Band(across, low, high, colour=colour, opacity=0.2))
+            values += low + high
+        title = PER_ROUND.get(each.name, each.title)
+        marks.append(Line(across, mean.tolist(), 2.5, dash, name=title, colour=colour, legend=len(metrics) > 1))
+        if len(rounds) == 1:  # a line through one point is invisible
+            marks.append(Points(across, mean.tolist(), colour=colour))
+    horizontal = Axis.between(table[AXES[x][0]].min(), table[AXES[x][0]].max(), AXES[x][1], whole=x == "rounds")
+    vertical = Axis.around(values, title if len(metrics) == 1 else "")
+    note = f"Mean ± standard deviation of {1 + len(run.replicates)} seeds." if run.replicates else ""
+    return Figure("_and_".join(columns), plotly_figure(Chart(horizontal, vertical, marks, note=note)), table)
 
 
-def _table(run: StoredRun, column: str, x: str) -> pd.DataFrame:
-    """The position and the seeds' mean of each round that has a finite value, with their standard deviation."""
+def _table(run: StoredRun, columns: Sequence[Any], x: str) -> pd.DataFrame:
+    """The rounds that have a finite value, with their positions, the seeds' means and their standard deviations."""
     numbers = run.history.select_dtypes("number").replace([math.inf, -math.inf], math.nan).dropna(axis=1, how="all")
-    if not isinstance(column, str) or column not in numbers:
-        names = ", ".join(numbers.columns.drop("round"))
-        raise BadInput(f"metric = {column!r:.60} has no finite values in this run's history; choose one of {names}")
-    by_seed = pd.concat([each.history.get(column) for each in (run, *run.replicates)], axis=1)
     across = positions(run, x)
     table = pd.DataFrame({"round": numbers["round"], AXES[x][0]: across})
-    table[column] = by_seed.mean(axis=1)
-    if run.replicates:
-        table["std"] = by_seed.std(axis=1)
-    return table[numbers[column].notna()].reset_index(drop=True)
+    for column in columns:
+        if not isinstance(column, str) or column not in numbers:
+            names = ", ".join(numbers.columns.drop("round"))
+            raise BadInput(f"metric = {column!r:.60} must be a column of the history with finite values: {names}")
+        by_seed = pd.concat([each.history.get(column) for each in (run, *run.replicates)], axis=1)
+        table[column] = by_seed.mean(axis=1).where(numbers[column].notna())
+        if run.replicates:
+            table[f"{column} std"] = by_seed.std(axis=1)
+    return table.dropna(subset=[*columns], how="all").reset_index(drop=True)

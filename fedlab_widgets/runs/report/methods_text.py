@@ -134,7 +134,7 @@ def _setup(run, start):
         start_from = f"{began} ran {e.local.phrase()}."
         told = _left_out(e.schedule, clients)
         when = "In each round, apart from any absences," if e.task.at_sites else "In each round"
-        chosen = f"{when} {e.schedule.phrase()}"
+        chosen = f"{when} {_as_it_samples(e.schedule, clients).phrase()}"
         whole = told + _capital(start_from) if told else f"{chosen}; {start_from}"
         yield Compound(whole, [told.rstrip() or f"{chosen}.", *training_facts(e)])
         if _sent(run) and not _only_side_messages(run):
@@ -333,6 +333,13 @@ def _clients(run, start) -> int | None:
     return run.experiment.stated_clients or (len(start.clients) if few else recorded)
 
 
+def _as_it_samples(schedule, clients):
+    """A sampler that asks for more clients than there are takes them all."""
+    sampler = dict(schedule).get("sampler")
+    takes_all = sampler and clients and dict(sampler).get("m", 0) > clients
+    return schedule.model_copy(update={"sampler": Full()}) if takes_all else schedule
+
+
 def _left_out(schedule, clients) -> str:
     """Who took part where some clients were left out; "" where nobody was."""
     some = getattr(schedule, "clients", None)
@@ -345,7 +352,7 @@ def _left_out(schedule, clients) -> str:
         return f"{of} participated, {'all of them ' if len(some) > 1 else ''}in every round. "
     were = "were" if len(some) > 1 else "was"
     these = "these" if len(some) > 1 else "this one"
-    return f"{of} {were} eligible, and of {these} in each round {schedule.phrase()}. "
+    return f"{of} {were} eligible, and of {these} in each round {_as_it_samples(schedule, len(some)).phrase()}. "
 
 
 def _held(start) -> str:

@@ -6,6 +6,7 @@ from typing import Any
 
 from ...core.errors import BadInput
 from ...experiments.experiment import Experiment
+from ...experiments.path_aliases import our_path, rooted
 from ...experiments.paths import within
 from ..state.lab_state import LabState
 from ..state.settings.lesson_controls import lesson_controls
@@ -27,6 +28,8 @@ class Control(SetupPanel):
 
     def __init__(self, lab: LabState, initial: Experiment, setting: str) -> None:
         e = lab.settings.experiment
+        if isinstance(setting, str) and setting not in CONTROLS:
+            setting = our_path(rooted(setting), [e])
         found = lesson_controls(e, [setting], controls(e, None)) if isinstance(setting, str) else {}
         key = next((key for key, each in found.items() if setting in (key, each.path)), "")
         if not key:

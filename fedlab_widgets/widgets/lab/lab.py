@@ -16,6 +16,7 @@ from ...core.language import speaking, translate
 from ...core.threads import aside
 from ...engine.execution.executors import Executor
 from ...experiments.experiment import Experiment
+from ...experiments.path_aliases import PER_ROUND, our_path, rooted, sampler_with_count
 from ...runs.preparation import check_executor
 from ...runs.run import Run
 from ..form.form import Form
@@ -140,6 +141,11 @@ class Lab(w.VBox):
     ) -> None:
         _check_arguments(experiment, executor, live)
         show, views = [show] if isinstance(show, str) else show, checked_views(views)
+        if show:
+            shown = experiment or Experiment()
+            if PER_ROUND in map(rooted, show):
+                experiment = shown.changed(**sampler_with_count(shown))
+            show = [our_path(rooted(path), [shown]) for path in show]
         old = open_labs.predecessor(name)
         self.name, self.out, self.opened = name or "lab", out, False
         self._had_more = False  # whether More was open before All settings
