@@ -17,6 +17,7 @@ import plotly.graph_objects as go
 
 from ..core.errors import BadInput
 from ..core.files import put_in_place, write_new
+from ..core.spec.synonyms import MemberHints
 from .spreadsheet import ENCODING, csv_text
 from .svg import svg
 
@@ -32,8 +33,10 @@ PATIENCE = 60            # seconds for one picture; 3 are usual
 ROW = 17                 # pixels a row of names takes
 
 
-class Figure:
+class Figure(MemberHints):
     """A figure that displays itself in a notebook. `figure` is the Plotly figure and `data` the plotted values."""
+
+    _hints = "figure"
 
     def __init__(self, name: str, figure: go.Figure, data: pd.DataFrame):
         self.name, self.figure, self.data = name, figure, data

@@ -20,7 +20,7 @@ from ..core.errors import BadInput
 from ..core.events import Event, RoundEnded
 from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import parts_in
-from ..core.spec.synonyms import member_hint, missing_member
+from ..core.spec.synonyms import MemberHints
 from ..core.types import Stop, never
 from ..core.user_code.cpu_only import cpu_only
 from ..core.user_code.user_objects import UserObject, refreshed
@@ -53,7 +53,7 @@ if TYPE_CHECKING:
 MANIFEST = "sweep.json"  # in the folder of a sweep
 
 
-class Run(StoredRun):
+class Run(StoredRun, MemberHints):
     """The results of a run, read from its folder. `fl.run` and `fl.open_run` return one.
 
     Args:
@@ -68,17 +68,12 @@ class Run(StoredRun):
         ('finished', 2, 38480)
     """
 
+    _hints = "run"
+
     def __repr__(self) -> str:
         rounds_done = sum(isinstance(event, RoundEnded) for event in self.events)
         selection = f", round {self.selected_round} selected" if self.selected_round else ""
         return f"<Run {self.path} {self.status}, {rounds_done} of {self.experiment.rounds} rounds{selection}>"
-
-    if not TYPE_CHECKING:  # with it, type checkers would accept any attribute
-
-        def __getattr__(self, name):
-            if hasattr(type(self), name):  # a property has failed, and says why
-                return object.__getattribute__(self, name)
-            raise missing_member(self, name, member_hint("run", name))
 
     def _repr_html_(self) -> str:
         """What a cell shows that ends with a run: what it came to, and its accuracy by round."""

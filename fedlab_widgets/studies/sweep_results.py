@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..core.data.headline import Headline
 from ..core.errors import BadInput
-from ..core.spec.synonyms import member_hint, missing_member
+from ..core.spec.synonyms import MemberHints
 from ..drawing.chart import Axis, Chart, titled
 from ..drawing.spreadsheet import ENCODING, csv_text
 from ..experiments.experiment import Experiment
@@ -40,7 +40,7 @@ OF_SETTING = ("forgetting", "unseen_zero_shot", "unseen_client")   # join the de
 
 
 @dataclass(frozen=True, eq=False)
-class Sweep:
+class Sweep(MemberHints):
     """The results of a sweep.
 
     Attributes:
@@ -57,6 +57,8 @@ class Sweep:
         missing: The state of each run that has not ended, by its axes' values and seed. `data` leaves these out.
         warnings: Each distinct warning of the runs, with the combinations that gave it.
     """
+
+    _hints = "sweep"
 
     experiment: Experiment | None
     axes: dict[str, tuple[str, ...]]
@@ -89,12 +91,6 @@ class Sweep:
         except BadInput:   # no run has the metric: what there is
             shown = {"text/html": self.data.to_html(max_rows=60, index=False)}
         return shown | {"text/plain": repr(self)}
-
-    if not TYPE_CHECKING:   # with it, type checkers would accept any attribute
-        def __getattr__(self, name):
-            if hasattr(type(self), name):   # a property has failed, and says why
-                return object.__getattribute__(self, name)
-            raise missing_member(self, name, member_hint("sweep", name))
 
     def table(self, read: str | Sequence[str] | None = None, formatted: bool = False) -> pd.DataFrame:
         """One or several metrics over the seeds.

@@ -30,8 +30,8 @@ def aliases_of(cls):
         paths = {name: rooted(name) for name in names}
         return {name: path for name, path in paths.items() if path.partition(".")[0] in ROOTS or depends_on_parts(path)}
     found = {name: field_called(name, fields_with_slots(cls)) for name in names}
-    per_round = {PER_ROUND: PER_ROUND} if cls is fl.Synchronous else {}
-    return {name: field for name, field in found.items() if field != name} | per_round
+    converted = {fl.Synchronous: [PER_ROUND], fl.Quantise: ["bits", "num_bits"]}.get(cls, ())
+    return {name: field for name, field in found.items() if field != name} | {name: name for name in converted}
 
 
 def has_aliases(value):

@@ -66,6 +66,9 @@ def test_a_class_has_two_names_and_shows_one(name, public):
         ("QUICK.changed(clients_per_round=2)", "QUICK.changed(schedule=SAMPLES_TWO)"),
         ("fl.recipe('fedprox').changed(num_rounds=3)", "fl.recipe('fedprox').changed(rounds=3)"),
         ("fl.IidPartitioner(num_partitions=5)", "fl.IID(clients=5)"),
+        ("fl.Quantise(bits=8).bits", "8"),
+        ("fl.Ditto(lam=0.3)", "fl.Ditto(mu=0.3)"),
+        ("QUICK.changed(client_dropout=0.2)", "QUICK.changed(schedule=fl.Lockstep(dropout=0.2))"),
         ("fl.MLP(16)", "fl.MLP(hidden=(16,))"),
         ("QUICK.changed(strategy=fl.FedAdam())", "QUICK.changed(method=fl.FedAdam())"),
         ("PRIVATE.changed(target_epsilon=2)", "PRIVATE.changed(local__epsilon=2)"),
@@ -103,6 +106,8 @@ def test_every_alias_and_main_argument_of_every_class_reaches_its_field():
         "fl.TopK(0.1, fraction=0.1)",
         "fl.TopK(0.1, True)",
         "fl.CentralDP(1.0)",
+        "fl.Quantise(bits=8, levels=3)",
+        "fl.Quantise(bits=1)",
         "fl.PrivateSGD(3)",
         "fl.SignFlip(malicious=0.2, liars=0.2)",
         "fl.SGD().private(3, target_epsilon=3)",
@@ -212,9 +217,10 @@ def test_the_advice_for_a_missing_member_names_members_that_exist(tmp_path):
     run = fl.run(QUICK.changed(clients_per_round=9), tmp_path / "run", progress=False)
     assert "9" not in run.methods_text().partition("In each round")[2].partition(";")[0], "there are four clients"
     owners = {"run": run, "sweep": fl.sweep(QUICK, seeds=1, out=tmp_path / "sweep", progress=False), "spec": QUICK}
+    owners["figure"] = run.plot("test_loss")
     for kind, entries in TABLE["members"].items():
         for advice, names in entries.items():
-            for owner, member in re.findall(r"\b(run|sweep|experiment|fl)\.(\w+)", advice):
+            for owner, member in re.findall(r"\b(run|sweep|figure|experiment|fl)\.(\w+)", advice):
                 assert hasattr({**owners, "experiment": QUICK, "fl": fl}[owner], member), advice
             for name in names.split():
                 with pytest.raises(AttributeError, match=re.escape(advice)):

@@ -28,7 +28,7 @@ VALUES = {
     "probe": ("gradient_inversion",), "precision": "float64", "sampler": "poisson", "readings": ("accuracy",),
     "hidden": (8, 4), "delta": 1e-6, "name": "mine", "deterministic": True,
     "evaluate": fl.Evaluation(every=3), "method": fl.FedProx(),
-    **dict.fromkeys(("momentum", "beta", "beta1", "beta2", "q", "liars", "lr"), 0.3)}
+    **dict.fromkeys(("momentum", "beta", "beta1", "beta2", "q", "liars", "lr", "dropout"), 0.3)}
 SETTINGS = sorted({name for path, others in (*KEYWORDS.items(), *NEAR.items())
                    if not path.startswith(("task.", "run."))
                    for name in (path.split(".")[-1], *others.split())}
@@ -85,7 +85,6 @@ def test_every_call_turns_a_fraction_into_a_sampler(call):
     ("num_clients_to_keep", 0, {"aggregate": fl.Krum(select=1)}),
     ("config", SimpleNamespace(num_rounds=4), {"rounds": 4}),
     ("betas", (0.8, 0.9), {"local": fl.Adam(beta1=0.8, beta2=0.9)}),
-    ("bits", 8, {"encode": fl.Quantise(levels=127)}),
     ("hidden_layer_sizes", (20, 5), {"net.hidden": (20, 5)}), ("optimizer", "Adam", {"local": "adam"}),
     ("target_epsilon", 2, {"local": fl.PrivateSGD(epsilon=2)}),
     ("num-server-rounds", 4, {"rounds": 4})])

@@ -32,9 +32,9 @@ def test_a_recipe_is_its_name(stride):
     (fl.Experiment(local=fl.SGD(steps=5)), "fl.Experiment(local=fl.SGD(steps=5))"),
     (fl.Experiment(method=fl.FedAdam()).changed(rounds=3), "fl.Experiment(rounds=3, method=fl.FedAdam())"),
     (fl.recipe("dp-fedavg").changed(**{"privatise.epsilon": 3}),
-     'fl.recipe("dp-fedavg").changed(**{"privatise.epsilon": 3.0})'),
+     'fl.recipe("dp-fedavg").changed(privatise__epsilon=3.0)'),
     (fl.recipe("dp-fedavg").changed(**{"partition.clients": 500, "seed": 1}),
-     'fl.recipe("dp-fedavg").changed(partition=fl.IID(clients=500), seed=1)'),
+     'fl.recipe("dp-fedavg").changed(partition__clients=500, seed=1)'),
     (fl.Experiment(name="mine", distribute=fl.KeepLayers(layers=("1.*",))),
      'fl.Experiment(name="mine", method=fl.FedPer(layers=("1.*",)))'),
 ])

@@ -10,7 +10,7 @@ import annotated_types as at
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
-from .aliases import fields_with_slots, public_field, public_name
+from .aliases import TABLE, fields_with_slots, public_field, public_name
 from .auto import declared_default
 from .synonyms import keyword_hint, paths_called
 
@@ -100,4 +100,5 @@ def _hint(cls: type[BaseModel], name: str, value: object, shelf: dict[str, type[
     if owners:
         hint = keyword_hint(name, value, own, elsewhere)
         return f"it belongs to {slot} = {' or '.join(owners)}: select that part first" + (hint and f"; or {hint}")
-    return f"its fields are {', '.join(arguments)}" if arguments else "it has no fields"
+    fields = f"its fields are {', '.join(arguments)}" if arguments else "it has no fields"
+    return "; ".join(filter(None, (fields, TABLE["otherwise"].get(slot))))

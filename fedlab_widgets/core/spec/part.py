@@ -624,6 +624,9 @@ def slot(base: type[Part]):
         if not isinstance(value, dict) or "part" not in value:
             if advice := misplaced_hint(value):
                 raise PydanticCustomError("worded", "{text}", {"text": advice})
+            if isinstance(value, Part):
+                text = f"cannot be {public_name(type(value))}, which belongs to the slot {value.slot}"
+                raise PydanticCustomError("worded", "{text}; pass it there", {"text": text})
             try:
                 other_part = Spec in getattr(value, "__mro__", type(value).__mro__)
                 if not other_part and (wrapped := base.coerce(value)) is not None:

@@ -6,7 +6,7 @@ import difflib
 from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
 from functools import lru_cache
-from typing import Any
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from torch.optim import SGD, Adam, AdamW, Optimizer
 
@@ -21,7 +21,6 @@ _VALUES: dict[str, Callable[[Any], str]] = {
     "num_clients_to_keep": lambda count: str(max(count, 1)),
     "betas": lambda pair: f"{pair[0]}, beta2={pair[1]}",
     "config": lambda config: str(config.num_rounds),
-    **dict.fromkeys(("bits", "num_bits"), lambda bits: str(max(1, 2 ** (bits - 1) - 1))),   # one bit is the sign
     **dict.fromkeys(("n_jobs", "num_workers"), lambda count: str(max(count, 1) if count >= 0 else None)),
     **dict.fromkeys(("fraction_evaluate", "fraction_eval", "fraction_fit", "fraction_train"),
                     lambda share: f"max(1, int({share:g} * experiment.stated_clients))"),
@@ -86,9 +85,21 @@ def missing_attribute(module: str, name: str, names: Callable[[], Iterable[str]]
 
 @lru_cache(maxsize=1024)   # `hasattr` asks often
 def member_hint(kind: str, name: str) -> str:
-    """What to write instead of a member that a "run", "sweep" or "spec" lacks; "" if the name is unknown."""
+    """What to write instead of a member that an object of this kind lacks; "" if the name is unknown."""
     entries = _TABLE["members"][kind].items()
     return next((ours for ours, others in entries if our_spelling(name) in others.split()), "")
+
+
+class MemberHints:
+    """A base class whose missing attributes name what to write instead, from the table's section `_hints`."""
+
+    _hints: ClassVar[str]
+
+    if not TYPE_CHECKING:   # with it, type checkers would accept any attribute
+        def __getattr__(self, name):
+            if hasattr(type(self), name):   # a property has failed, and says why
+                return object.__getattribute__(self, name)
+            raise missing_member(self, name, member_hint(self._hints, name))
 
 
 def missing_member(owner: object, name: str, hint: str) -> AttributeError:

@@ -1,7 +1,9 @@
 import torch
 from pydantic import Field
 
+from ...core.errors import BadInput
 from ...core.random import noise
+from ...core.spec.aliases import renamed
 from ...core.spec.part import part
 from ...core.types import VALUES
 from ..shared_scenarios import compression
@@ -32,6 +34,16 @@ class Quantise(Encode):
 
     levels: int = Field(16, ge=1, le=32_767, description="quantisation levels above zero; 1 sends only a sign or zero")
     bucket: int = Field(512, ge=1, le=1_000_000_000, description="maximum number of coordinates that share a norm")
+
+    @classmethod
+    def _by_field(cls, positional, keywords):
+        """`bits` gives the most levels that fit beside the sign."""
+        for name in keywords.keys() & {"bits", "num_bits"} - cls.model_fields.keys():
+            bits = keywords[name]
+            if type(bits) is not int or not 2 <= bits <= 16:
+                raise BadInput(f"{name} = {bits!r:.40} must be an integer from 2 to 16; for one bit, use fl.Sign()")
+            keywords = renamed(keywords | {name: 2 ** (bits - 1) - 1}, {name: "levels"})
+        return super()._by_field(positional, keywords)
 
     @property
     def bits(self) -> int:

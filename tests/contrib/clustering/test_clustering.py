@@ -161,7 +161,7 @@ def test_a_branch_is_trained_on_the_path_written_out_by_hand(forked):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fields, said", [
-    ({"distribute": fl.Broadcast()}, "set distribute to KeepLayers"),
+    ({"distribute": fl.Broadcast()}, "set distribute to LocalLayers"),
     ({"distribute": fl.KeepLayers(layers=("*",))}, "of every branch to be transmitted"),
     ({"distribute": fl.KeepLayers(layers=("choice", "branches.0.*"))}, "the same layers of every branch"),
     ({"encode": fl.OneBranch(branches=2)}, r"encode.branches = 2, but the model has 3; set encode.branches to 3"),
