@@ -833,6 +833,7 @@ Centralized = Centralised
 DirichletPartitioner = Dirichlet
 IidPartitioner = IID
 PathologicalPartitioner = LabelsPerClient
+Pathological = LabelsPerClient
 LogisticRegression = Logistic
 FedMedian = Median
 NaturalIdPartitioner = Natural

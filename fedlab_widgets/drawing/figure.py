@@ -72,11 +72,11 @@ class Figure(MemberHints):
         return HTML(self._svg(), layout={"flex": "1 1 24rem", "min_width": "0"})
 
     def save(self, path: str | Path, width: str | float = "column") -> Path:
-        """Save the figure, and its data as a CSV file beside it. Existing files are replaced.
+        """Save the figure, and its data as a CSV file beside it. An earlier figure is replaced.
 
         PDF, SVG and PNG (300 dpi) are rendered by a local Chrome or Chromium, in about 3 seconds each. HTML needs no
-        browser
-        to save and works offline.
+        browser to save and works offline. If a CSV file of that name belongs to no figure, it stays as it is, and the
+        data go into one that ends in `_data.csv`.
 
         Args:
             path: A file ending in .pdf, .svg, .png or .html.
@@ -103,12 +103,21 @@ class Figure(MemberHints):
         return path
 
     def _keep(self, path: Path, picture: bytes) -> None:
-        write_files({path.with_suffix(".csv"): csv_text(self.data).encode(ENCODING), path: picture})
+        write_files({_data_file(path): csv_text(self.data).encode(ENCODING), path: picture})
 
     def _html(self) -> bytes:
         page = self.figure.to_html(include_plotlyjs=True, include_mathjax=False, config={"displaylogo": False})
         face = f"<style>@font-face{{font-family:'Open Sans';src:url(data:font/woff2;base64,{_font()})}}</style>"
         return page.replace("<head>", f"<head><title>{escape(self.name)}</title>{face}", 1).encode()
+
+
+def _data_file(figure: Path) -> Path:
+    """Where a figure's data go. Saving "adult.png" must not replace the user's "adult.csv"."""
+    usual, other = figure.with_suffix(".csv"), figure.with_name(f"{figure.stem}_data.csv")
+    if not usual.exists():
+        return usual
+    was_saved_before = any(figure.with_suffix(suffix).exists() for suffix in (figure.suffix, *SUFFIXES))
+    return usual if was_saved_before and not other.exists() else other
 
 
 def save_all(figures: Iterable[Figure], folder: Path, said: Callable[[Figure], None] = lambda figure: None) -> None:

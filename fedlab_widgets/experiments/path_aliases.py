@@ -99,8 +99,10 @@ def check_count(count: Any) -> None:
 @lru_cache(maxsize=1024)
 def _settings_called(key: str) -> tuple[tuple[str, str], ...]:
     """The slot and field of each setting of a part that the table knows under this keyword."""
+    if key in ROOTS or "." in key or key in TABLE["ambiguous"].split():
+        return ()
     paths = [path.split(".") for path in TABLE["keywords"] if path.endswith(f".{key}") or path in exact_paths(key)]
-    return () if key in ROOTS or "." in key else tuple((steps[-2], steps[-1]) for steps in paths if len(steps) > 1)
+    return tuple((steps[-2], steps[-1]) for steps in paths if len(steps) > 1)
 
 
 def _only_setting(key: str, e: Experiment) -> str:

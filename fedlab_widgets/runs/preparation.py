@@ -151,7 +151,8 @@ def check_executor(executor: object) -> None:
 def _check_arguments(experiment: Experiment, executor: Executor | None) -> None:
     if not isinstance(experiment, Experiment):
         raise BadInput(
-            f'experiment = {experiment!r:.60} is not an Experiment; use fl.Experiment() or fl.recipe("fedavg")'
+            f'experiment = {experiment!r:.60} is not an Experiment; use fl.Experiment(), fl.recipe("fedavg") or '
+            "the experiment of a run, run.experiment"
         )
     check_executor(executor)
     if experiment.task.at_sites and not (executor and executor.remote):

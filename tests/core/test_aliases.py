@@ -121,6 +121,7 @@ def test_every_alias_and_main_argument_of_every_class_reaches_its_field():
         "QUICK.changed(clients_per_round=1.0)",
         "fl.sweep(QUICK, {'clients_per_round': [2, 1.0]})",
         "QUICK.changed(epsilon=3)",
+        "QUICK.changed(dropout=0.2)",
         "QUICK.changed(aggregate=fl.FedMGDA(), epsilon=0.5)",
         "PRIVATE.changed(encode=fl.TopK(), fraction=0.5)",
         "fl.from_frame(FRAME, 'out', target='out')",

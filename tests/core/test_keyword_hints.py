@@ -28,11 +28,13 @@ VALUES = {
     "probe": ("gradient_inversion",), "precision": "float64", "sampler": "poisson", "readings": ("accuracy",),
     "hidden": (8, 4), "delta": 1e-6, "name": "mine", "deterministic": True,
     "evaluate": fl.Evaluation(every=3), "method": fl.FedProx(),
-    **dict.fromkeys(("momentum", "beta", "beta1", "beta2", "q", "liars", "lr", "dropout"), 0.3)}
+    **dict.fromkeys(("momentum", "beta", "beta1", "beta2", "q", "liars", "lr", "dropout", "spread", "lr_decay",
+                     "fraction"), 0.3)}
 SETTINGS = sorted({name for path, others in (*KEYWORDS.items(), *NEAR.items())
                    if not path.startswith(("task.", "run."))
                    for name in (path.split(".")[-1], *others.split())}
-                  - {*synonyms._VALUES, "beta", "labels", "name", "metrics", "column", "partition_by", "random_state"})
+                  - {*synonyms._VALUES, "beta", "labels", "name", "metrics", "column", "partition_by",
+                     "random_state", "dropout"})
 
 
 def hint(call, *arguments, **keywords):
@@ -176,4 +178,4 @@ def test_names_of_other_libraries_lead_to_ours():
 
 def test_advice_with_a_value_works():
     momentum, trimmed = re.findall(r"fl\.\w+\(.*?\)+", hint(fl.TrimmedMean, beta=0.2))
-    assert (eval(momentum).beta, eval(trimmed, {"fl": fl, "clients": 20}).f) == (0.2, 4)
+    assert (eval(momentum).beta, eval(trimmed, {"fl": fl, "clients_per_round": 20}).f) == (0.2, 4)

@@ -17,6 +17,7 @@ from pydantic.fields import FieldInfo
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import beside
 from fedlab_widgets.core.events import Stopped
+from fedlab_widgets.core.spec.aliases import public_path
 from fedlab_widgets.core.spec.part import Part
 from fedlab_widgets.experiments.supplied import is_supplied
 
@@ -295,7 +296,7 @@ def test_generated_wrong_values_are_refused_by_the_name_of_their_field(refused, 
         base = bases[repr(chosen)]
         optional = path in ("attack", "personalise", "privatise")
         for value in wrong_values(annotation, marks, optional, count):
-            text = refused(functools.partial(base.changed, **{path: value}), path.removesuffix(".0"))
+            text = refused(functools.partial(base.changed, **{path: value}), public_path(path).removesuffix(".0"))
             assert len(text) < 1000
 
 

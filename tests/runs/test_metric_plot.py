@@ -35,3 +35,13 @@ def test_several_seeds_give_their_mean_and_standard_deviation(tmp_path):
     losses = [each.history.loss.iloc[-1] for each in (run, *run.replicates)]
     last = run.plot("loss").data.iloc[-1]
     assert (last["loss"], last["loss std"]) == pytest.approx((np.mean(losses), np.std(losses, ddof=1)))
+
+
+def test_saving_a_figure_keeps_a_users_table_of_the_same_name(tmp_path):
+    run = fl.run(QUICK, tmp_path / "run", progress=False)
+    (tmp_path / "mine.csv").write_text("my samples")
+    for metric in ("accuracy", "loss"):
+        for name in ("mine.html", "other.html"):
+            run.plot(metric).save(tmp_path / name)
+    files = {file.name: file.read_text(encoding="utf-8-sig").splitlines()[0] for file in tmp_path.glob("*.csv")}
+    assert files == {"mine.csv": "my samples", "mine_data.csv": '"round","loss"', "other.csv": '"round","loss"'}

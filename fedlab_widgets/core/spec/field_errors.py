@@ -91,7 +91,8 @@ def _hint(cls: type[BaseModel], name: str, value: object, shelf: dict[str, type[
     slot, owners = getattr(cls, "slot", ""), [other for other, owner in shelf.items() if name in owner.model_fields]
     own = fields_with_slots(cls)
     elsewhere = bool(slot or "local" in own) and f"{slot}.{name}" not in paths_called(name)
-    if hint := keyword_hint(name, value, own, elsewhere and not owners):
+    has_advice = any(name in names.split() for names in TABLE["advice"])
+    if hint := keyword_hint(name, value, own, has_advice or elsewhere and not owners):
         return hint
     arguments = [public_field(cls, name) for name in getattr(cls, "_arguments", cls.model_fields.copy)()]
     near = difflib.get_close_matches(name, arguments, 1)

@@ -30,6 +30,8 @@ _VALUES: dict[str, Callable[[Any], str]] = {
 def paths_called(name: str) -> list[str]:
     """Our settings that have this name, here or elsewhere, the likeliest first."""
     name = our_spelling(name.lower().replace("-", "_"))   # Flower's run config has hyphens
+    if name in _TABLE["ambiguous"].split():
+        return []
     entries = (*_TABLE["keywords"].items(), *_TABLE["near"].items())
     return [*dict.fromkeys(path for path, others in entries if name in (path.split(".")[-1], *others.split()))]
 

@@ -8,7 +8,6 @@ from ...core.spec.part import built_in_name
 from ...core.text import listed
 from ...core.user_code.user_objects import is_custom_class
 from .base import Task
-from .recommendation import Recommendation
 from .supervised import Supervised
 
 STANDARDISED = "means and standard deviations of the features over all clients' training samples"
@@ -35,6 +34,8 @@ def statistics_fix(task: Task, step: str) -> str:
 
 def data_dependent_steps(task: Task) -> Iterator[tuple[str, str]]:
     """The name and a description of each step. Generated data and images with a fixed scale have none."""
+    from .recommendation import Recommendation  # which a run without privacy need not load
+
     if isinstance(task, Recommendation):
         yield "item catalogue", "the items that occur, and the total numbers of users and interactions"
         return
