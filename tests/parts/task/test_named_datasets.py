@@ -13,6 +13,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.cli.download import download
 from fedlab_widgets.core.errors import DiskProblem
+from fedlab_widgets.core.spec.aliases import public_name
 from fedlab_widgets.parts.task.benchmarks import downloadable
 from fedlab_widgets.parts.task.benchmarks.downloadable import Downloadable, DownloadError, NotDownloaded
 from fedlab_widgets.readers.images.leaf_json import CHARACTERS, VOCABULARY
@@ -97,7 +98,7 @@ def test_nothing_downloads_unless_asked(hub, publish, cls, tmp_path):
     publish(cls)
     experiment = fl.Experiment(task=cls.name)
     for use in (experiment.forecast, experiment.task.load, lambda: fl.run(experiment, tmp_path / "run")):
-        with pytest.raises(NotDownloaded, match=rf"about \d+ MB.*fl\.{cls.__name__}\(\)\.download\(\)"):
+        with pytest.raises(NotDownloaded, match=rf"about \d+ MB.*fl\.{public_name(cls)}\(\)\.download\(\)"):
             use()
     assert "not been downloaded" in fl.check_part(cls, only=["json", "terms", "rounds"]).skipped["rounds"]
     assert "MB" in experiment.task._repr_html_() and cls.__name__ in experiment.to_python()

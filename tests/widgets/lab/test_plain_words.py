@@ -73,8 +73,8 @@ def test_a_lesson_has_the_controls_of_its_settings_and_no_others(screen):
     assert s.set(**{"local.lr": "fast"}) == e and s.notice["kind"] == "error"
     s.lab.setup.expanded = True
     assert s.lab.opened and len(s.lab.form.sections) == 3
-    with pytest.raises(fl.BadInput, match="aggregator"):
-        screen(DIGITS, show=("aggregator",))
+    with pytest.raises(fl.BadInput, match="agregate"):
+        screen(DIGITS, show=("agregate",))
 
 
 @pytest.mark.slow

@@ -239,7 +239,7 @@ def test_a_backdoor_brings_its_reading(tmp_path):
 
 @pytest.mark.parametrize("changes, said", [
     ({"seed": [1, 2], "aggregate": [fl.Mean()]}, "seed cannot be an axis"),
-    ({"attack": {"one": fl.SignFlip(liars=(4,))}, "aggregate": [fl.Mean()]}, "one with mean: attack.liars = 4"),
+    ({"attack": {"one": fl.SignFlip(liars=(4,))}, "aggregate": [fl.Mean()]}, "one with mean: attack.malicious = 4"),
 ])
 def test_what_cannot_be_drawn_is_refused(tmp_path, changes, said):
     with pytest.raises(fl.BadInput, match=said):
