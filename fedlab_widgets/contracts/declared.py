@@ -163,7 +163,7 @@ def _bad(annotation: Any, marks: list) -> list:
         short = [()] if any(getattr(m, "min_length", 0) for m in _flat(marks)) else []
         long = [m.max_length for m in _flat(marks) if getattr(m, "max_length", None)]
         good = {int: 1, float: 0.5, str: "a"}.get(_plain(inside[0]))
-        return [7.5, None, *short, *[(good,) * (n + 1) for n in long if good is not None],
+        return [7, None, *short, *[(good,) * (n + 1) for n in long if good is not None],
                 *[(v,) for v in _bad(inside[0], [])]]
     if origin is Literal:
         return ["no such choice", None]

@@ -69,7 +69,7 @@ def test_a_class_has_two_names_and_shows_one(name, public):
         ("fl.Quantise(bits=8).bits", "8"),
         ("fl.Ditto(lam=0.3)", "fl.Ditto(mu=0.3)"),
         ("QUICK.changed(client_dropout=0.2)", "QUICK.changed(schedule=fl.Lockstep(dropout=0.2))"),
-        ("fl.MLP(16)", "fl.MLP(hidden=(16,))"),
+        ("fl.MLP([16])", "fl.MLP(hidden=(16,))"),
         ("QUICK.changed(strategy=fl.FedAdam())", "QUICK.changed(method=fl.FedAdam())"),
         ("PRIVATE.changed(target_epsilon=2)", "PRIVATE.changed(local__epsilon=2)"),
         ("PRIVATE.changed(alpha=2, malicious=0.5)", "PRIVATE.changed(partition__alpha=2, attack__liars=0.5)"),

@@ -86,6 +86,7 @@ def test_a_run_with_rows_in_a_file_is_the_same_and_resumes(six_rounds, whole, fa
 
 
 MEMORY = """
+import ctypes
 import torch
 from fedlab_widgets.core.client_table import HELD, Table
 from fedlab_widgets.core.tensor_file import pieces
@@ -104,6 +105,7 @@ grown, own = now("VmHWM") - before, now("RssAnon")
 with open("/dev/null", "wb") as file:
     for piece in pieces({"rows": table.stored()}, {}):
         file.write(piece)
+ctypes.CDLL(None).malloc_trim(0)   # glibc keeps a varying number of freed rows
 print(HELD, grown, now("RssAnon") - own, float(table.gather(torch.tensor([99]))[0, 0]))
 """
 

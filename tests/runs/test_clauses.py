@@ -27,7 +27,7 @@ NOT_HERE = {("pid-steered", "fairness.0.unique"),   # steered against, and in th
             ("private-gsd", "aggregate.weights"), ("private-gsd-adaptive", "aggregate.weights"),   # likewise
             ("k-means", "aggregate.weights"), ("boosted-trees", "aggregate.weights"),   # sums are never weighted
             ("vertical", "aggregate.weights"),   # no update is sent, and the methods text names no aggregator
-            ("fedd2s", "aggregate.weights"),   # likewise
+            ("fedd2s", "aggregate.weights"), ("centralised", "aggregate.weights"),   # likewise
             ("one-byte", "schedule.sampler.period"), ("one-byte", "schedule.sampler.early"),   # of 300 rounds
             ("signsgd-majority", "attack.scale"),   # the server reads only the signs
             ("modest", "schedule.there.early")}   # they leave after more rounds than are run here

@@ -126,11 +126,11 @@ PERSONALISATION = [
         "fedins",
         "If the samples of one client differ in appearance, a pool of adapters beats FedAvg on the whole model.",
         {
-            "Whole model": rate(0.03, {"net": BUILT_IN["fedins"].experiment.net.of}),
-            "One adapter": rate(1.0, {"net.entries": 1, "net.chosen": 1}),
+            "Whole model": rate(0.1, {"net": BUILT_IN["fedins"].experiment.net.of}),
+            "One adapter": rate(0.3, {"net.entries": 1, "net.chosen": 1}),
         },
         WITH_BYTES,
-        own=rate(10.0),
+        own=rate(3.0),
         grids=BY_RATE,
     ),
     *paper(

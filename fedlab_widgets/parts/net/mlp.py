@@ -1,7 +1,7 @@
 from itertools import pairwise
 from typing import Annotated
 
-from pydantic import Field, field_validator
+from pydantic import Field
 from torch import nn
 
 from ...core.spec.part import part
@@ -22,11 +22,6 @@ class MLP(Net):
 
     hidden: tuple[Annotated[int, Field(ge=1, le=8192)], ...] = Field(
         (64,), min_length=1, max_length=8, description="width of each hidden layer")
-
-    @field_validator("hidden", mode="before")
-    @classmethod
-    def _one_layer(cls, value):
-        return (value,) if type(value) is int else value
 
     @property
     def _is_dense(self) -> bool:

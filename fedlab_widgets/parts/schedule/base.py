@@ -56,6 +56,7 @@ class Schedule(LegacySchedule):
     """
 
     slot = "schedule"
+    in_setting = False
     from_setting: ClassVar[tuple[str, ...]] = ()
     lead = "clients were scheduled by "
     in_step: ClassVar[bool] = False       # whether rounds are synchronous

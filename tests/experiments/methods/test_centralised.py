@@ -58,3 +58,8 @@ def test_local_training_warns_if_sampling_keeps_it_from_training(tmp_path):
         fl.run(
             SETTING.changed(method=fl.LocalOnly(), schedule=fl.Lockstep(sampler=fl.Poisson(q=0.2))), tmp_path / "run"
         )
+
+
+def test_pooled_training_keeps_the_schedule_of_a_method(tmp_path):
+    e = fl.Experiment(task=fl.Digits(), rounds=1, schedule="election", distribute="pooled_training")
+    assert fl.run(e, tmp_path / "run", progress=False).status == "finished"
