@@ -114,7 +114,7 @@ class Figure(MemberHints):
 def _data_file(figure: Path) -> Path:
     """Where a figure's data go. Saving "adult.png" must not replace the user's "adult.csv"."""
     usual, other = figure.with_suffix(".csv"), figure.with_name(f"{figure.stem}_data.csv")
-    if not usual.exists():
+    if not usual.is_file():
         return usual
     was_saved_before = any(figure.with_suffix(suffix).exists() for suffix in (figure.suffix, *SUFFIXES))
     return usual if was_saved_before and not other.exists() else other

@@ -223,7 +223,7 @@ def test_a_part_named_in_the_same_call_has_its_fields(changes, due):
     ({"local.lr": 0, "rounds": 0}, ["local.lr = 0", "rounds = 0"]),
     ({"local.lr.x": 1}, ["local.lr.x", "0.1", "no fields"]),
     ({"attack.scale": 2}, ["attack.scale", "None", "attack=NAME"]),
-    ({"aggregate": fl.SGD()}, ["aggregate", "mean", "median"]),
+    ({"aggregate": fl.SGD()}, ["aggregate", "SGD", "local"]),
     ({"attack": "sign_flip", "attack.liars": 1.5}, ["attack.malicious = 1.5"]),
     ({"attack": "sign_flip", "attack.liars": (-1,)}, ["attack.malicious", "-1"]),
     ({"schedule.sampler": {"part": "fixed", "m": 0}}, ["schedule.sampler.m = 0"]),

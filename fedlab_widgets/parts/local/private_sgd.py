@@ -103,6 +103,7 @@ class PrivateSGD(Optimiser):
     alternatives = (("epochs", "steps"), ("noise_multiplier", "epsilon"))
     former_default = UNIT_NOISE
     only_with = Optimiser.only_with | {name: ("rule", *rules) for name, rules in RULE_FIELDS.items()}
+    only_with["keep_momentum"] = ("momentum", True)   # which itself needs the rule
     scenario = Scenario(
         "Each client clips and perturbs its gradients to hide single samples. The model still learns, but privacy "
         "costs accuracy.",
