@@ -14,7 +14,17 @@ from ...compat.revisions import REVISION, Change, revision_of
 from ...core.data.client_data import Data
 from ...core.events import Branched, Event, RoundEnded, Shown, Started, Warned
 from ...core.spec.data_fields import Shape, shown
-from ...core.spec.guarantee import EXACT_COUNTS, FITTED, GIVEN, REPEATED, SHARED_NOISE, SIDE_CHANNEL, Caveat, Guarantee
+from ...core.spec.guarantee import (
+    EXACT_COUNTS,
+    FITTED,
+    GIVEN,
+    REPEATED,
+    SHARED_NOISE,
+    SIDE_CHANNEL,
+    WITHOUT_NOISE,
+    Caveat,
+    Guarantee,
+)
 from ...core.spec.part import parts_in, paths_in
 from ...core.spec.problem import Problem
 from ...core.user_code.outside_state import ADVICE
@@ -130,6 +140,8 @@ class PrivacyRecord:
             found += unit_caveats(self.experiment)
         if recorded and not Change.FILE_CAVEAT.applies_to(self.revision):
             found += filter(None, [file_caveat(self.experiment)])
+        if recorded and not Change.POOLED_CAVEAT.applies_to(self.revision):
+            found += _pooling_caveats(self.experiment)
         for event in self.events:
             if isinstance(event, Warned) and (event.caveat or ADVICE in event.text):
                 found.append(Caveat(event.caveat or SIDE_CHANNEL, event.problem))
@@ -169,10 +181,17 @@ def repetitions(known: Sequence[Event], checkpoint: int) -> Iterator[Warned]:
                             f"{2 + earlier.count(round)} times, and its first metrics are kept", caveat=REPEATED)
 
 
+def _pooling_caveats(e: Experiment) -> Iterator[Caveat]:
+    if e.distribute.pools and e.privatise is not None:
+        text = "centralised training sends no update, so privatise adds no noise and its ε does not hold for the model"
+        yield Caveat(WITHOUT_NOISE, Problem(text, "set privatise to None, and use DP-SGD instead", "privatise"))
+
+
 def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
     """What reaches private training without noise. The built-in datasets are published, and so are their statistics."""
     if not trains_privately(e):
         return
+    yield from _pooling_caveats(e)
     yield from unit_caveats(e)
     steps = dict(data_dependent_steps(e.task)) if is_supplied(e.task) else {}
     if unprotected := file_caveat(e):   # it names these statistics too

@@ -7,15 +7,15 @@ that is sent may depend on it. Local layers that are trained together with trans
 from __future__ import annotations
 
 from ...compat.revisions import Change
-from ...core.spec.guarantee import Caveat
+from ...core.spec.guarantee import WITHOUT_NOISE, Caveat
 from ...core.world import World
 from .base import Local
 from .optimiser import Optimiser
 
 # What `Part.disclosures` yields for such models.
 UNSHARED_MODELS = "personalised models", "models fitted to a client's samples, which it does not send", "each client"
-NOTHING_SENT = Caveat("trained without noise", "clients send nothing, so their models are trained without noise, and "
-                                               "no ε covers them")
+NOTHING_SENT = Caveat(WITHOUT_NOISE, "clients send nothing, so their models are trained without noise, and "
+                                     "no ε covers them")
 
 
 def unshared_training(local: Local, world: World) -> Local:

@@ -102,7 +102,7 @@ class CorrelatedNoise(Privatise):
         pieces = [increment(self.mechanism, t, seeds.fold(key, at), min(COLUMNS, len(total) - at), total.dtype)
                   for at in range(0, len(total), COLUMNS)]
         deviation = ledger.noise_multiplier * ledger.sensitivity * self.clip * sensitivity
-        return total + deviation * torch.cat(pieces), Memory(
+        return total + deviation * torch.cat([total[:0], *pieces]), Memory(   # no piece if all layers stay local
             shared={"round": mine.shared["round"] + 1, "key": mine.shared["key"]})
 
     def views(self, plan, state, cohort):

@@ -21,6 +21,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.contrib.bandits import lin_ucb
 from fedlab_widgets.contrib.label_privacy import bag_sgd
+from fedlab_widgets.core.spec.guarantee import WITHOUT_NOISE
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.parts import private_release
@@ -299,7 +300,7 @@ OTHER_PARTS += [{"local.correct": name} for name in parts("correct")]
 
 
 def moved(mechanism, changes, stored=False):
-    """The largest change of a noise step's input, in sensitivities; None if the combination is refused."""
+    """The largest change of a noise step's input, in sensitivities; None if it is refused or claims no noise."""
     make, step, neighbour, order = MECHANISMS[mechanism]
     try:
         e = make().changed(**changes)
@@ -307,6 +308,8 @@ def moved(mechanism, changes, stored=False):
             e = e.changed(**{"attack.liars": (5, 6, 7)})
         plan = prepare(e, world_of(e, torch.device("cpu")), stored=stored)
     except fl.BadInput:
+        return None
+    if any(WITHOUT_NOISE in each.caveat_kinds for each in fl.privacy_guarantees(e)):
         return None
     inputs, models, noised = [], [], set()
     for each, context in ((plan, nullcontext()), neighbour(plan)):
