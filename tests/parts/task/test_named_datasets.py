@@ -101,7 +101,7 @@ def test_nothing_downloads_unless_asked(hub, publish, cls, tmp_path):
         with pytest.raises(NotDownloaded, match=rf"about \d+ MB.*fl\.{public_name(cls)}\(\)\.download\(\)"):
             use()
     assert "not been downloaded" in fl.check_part(cls, only=["json", "terms", "rounds"]).skipped["rounds"]
-    assert "MB" in experiment.task._repr_html_() and cls.__name__ in experiment.to_python()
+    assert "MB" in experiment.task._repr_html_() and public_name(cls) in experiment.to_python()
     download([], False)
     assert hub.requests == [] and list(tmp_path.iterdir()) == []
 
