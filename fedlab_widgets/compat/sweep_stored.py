@@ -47,7 +47,7 @@ def with_earlier_defaults(cell: Experiment, folders: Collection[Path]) -> Experi
             dict(stored.net).get("head") == () for stored in earlier_specs(folders, before=Change.FROZEN_BACKBONES)):
         cell = cell.changed(**{"net.head": ()})
     pooling = {f"{path}.declared_pooling": False for path, part in paths_of(cell) if dict(part).get("declared_pooling")}
-    if pooling and next(earlier_specs(folders, before=Change.DECLARED_POOLING), None):
+    if next(earlier_specs(folders if pooling else (), before=Change.DECLARED_POOLING), None):
         cell = cell.changed(**pooling)
     earlier = {f"{path}.{name}": value for path, part in paths_of(cell) for name, value in part.earlier_defaults.items()
                if getattr(part, name) == type(part).model_fields[name].default}

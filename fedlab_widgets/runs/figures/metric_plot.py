@@ -32,7 +32,7 @@ def metric_plot(run: StoredRun, metric: str | Sequence[str] | None, x: str) -> F
     if not run.rows:
         raise BadInput(f"{run.path} has no finished round to plot yet")
     primary = PrimaryMetric.of(run.events)
-    columns = [*metric] if isinstance(metric, (list, tuple)) and metric else [metric or primary.name]
+    columns: list[Any] = [*metric] if isinstance(metric, (list, tuple)) and metric else [metric or primary.name]
     test_columns = {f"test_{name}": name for name in (primary.name, "loss") if f"test_{name}" not in run.history}
     columns = [test_columns.get(column, column) if isinstance(column, str) else column for column in columns]
     table = _table(run, columns, x)
