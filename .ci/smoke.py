@@ -5,9 +5,6 @@ import os
 import re
 import subprocess
 import sys
-import time
-import traceback
-from collections.abc import Callable
 from importlib.metadata import metadata, version
 from pathlib import Path
 
@@ -16,6 +13,7 @@ import numpy as np
 import pandas as pd
 from nbclient import NotebookClient
 from sklearn.datasets import load_breast_cancer
+from smoke_check import passes
 
 import fedlab_widgets as fl
 from fedlab_widgets.course.slides.run_notebook import ipc_config
@@ -77,18 +75,6 @@ def lora() -> None:
     assert adapters and all(weight.any() for weight in adapters), "they start at zero, so they have not trained"
     assert np.isfinite(run.history.loss).all(), run.history
     assert any(run.save_model("adapter").rglob("adapter_config.json"))
-
-
-def passes(check: Callable[[], None]) -> bool:
-    start = time.monotonic()
-    try:
-        check()
-    except Exception:
-        traceback.print_exc()
-        print(f"FAILED: {check.__name__}", flush=True)
-        return False
-    print(f"ok: {check.__name__} ({time.monotonic() - start:.0f} s)", flush=True)
-    return True
 
 
 if __name__ == "__main__":

@@ -5,15 +5,13 @@ import math
 import os
 import subprocess
 import sys
-import time
-import traceback
-from collections.abc import Callable
 from pathlib import Path
 from unittest.mock import patch
 
 import numpy as np
 import pandas as pd
 import torch
+from smoke_check import passes
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Checkpointed
@@ -103,18 +101,6 @@ def worker_processes() -> None:
     shares = [run.history.train_in_worker.iloc[-1] for run in (one, two)]
     assert shares == [0, 3 / 4], shares   # this process trains the first of the four clients, to compare
     assert same_model(one, two) and one.history.loss.equals(two.history.loss)
-
-
-def passes(check: Callable[[], None]) -> bool:
-    start = time.monotonic()
-    try:
-        check()
-    except Exception:
-        traceback.print_exc()
-        print(f"FAILED: {check.__name__}")
-        return False
-    print(f"ok: {check.__name__} ({time.monotonic() - start:.0f} s)")
-    return True
 
 
 if __name__ == "__main__":
