@@ -102,6 +102,8 @@ class Figure(MemberHints):
             _pictures([self], kind, inches, lambda figure, picture: figure._keep(path, picture))
         return path
 
+    savefig = save
+
     def _keep(self, path: Path, picture: bytes) -> None:
         write_files({_data_file(path): csv_text(self.data).encode(ENCODING), path: picture})
 

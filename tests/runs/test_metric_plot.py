@@ -30,6 +30,23 @@ def test_every_column_with_numbers_is_drawn_in_its_rounds(tmp_path):
             run.plot(*arguments)
 
 
+def test_percentages_stay_fractions_beside_other_values(tmp_path):
+    run = fl.run(QUICK, tmp_path / "run", progress=False)
+    accuracy = run.history.accuracy.dropna()
+    assert list(run.plot(["accuracy", "loss"]).figure.data[0].y) == pytest.approx(accuracy)
+    assert list(run.plot(["accuracy", "worst_client"]).figure.data[0].y) == pytest.approx(100 * accuracy)
+
+
+@pytest.mark.filterwarnings("ignore:.*centralised")
+@pytest.mark.parametrize("method, has_caveat", [(fl.FedAvg(), False), (fl.Centralised(), True)])
+def test_epsilon_has_the_terms_of_its_own_figure(tmp_path, method, has_caveat):
+    run = fl.run(QUICK.changed(method=method, privatise=fl.CentralDP()), tmp_path / "run", progress=False)
+    plot, figure = run.plot("epsilon"), run.figure("epsilon")
+    (ours,), (theirs,) = plot.figure._charts, figure.figure._charts
+    assert (ours.y.title, ours.note) == (theirs.y.title, theirs.note)
+    assert bool(ours.note) == has_caveat == ("epsilon" not in plot.data)
+
+
 def test_several_seeds_give_their_mean_and_standard_deviation(tmp_path):
     run = fl.run(QUICK, tmp_path / "run", seeds=3, workers=1, progress=False)
     losses = [each.history.loss.iloc[-1] for each in (run, *run.replicates)]
@@ -42,6 +59,6 @@ def test_saving_a_figure_keeps_a_users_table_of_the_same_name(tmp_path):
     (tmp_path / "mine.csv").write_text("my samples")
     for metric in ("accuracy", "loss"):
         for name in ("mine.html", "other.html"):
-            run.plot(metric).save(tmp_path / name)
+            run.plot(metric).savefig(tmp_path / name)
     files = {file.name: file.read_text(encoding="utf-8-sig").splitlines()[0] for file in tmp_path.glob("*.csv")}
     assert files == {"mine.csv": "my samples", "mine_data.csv": '"round","loss"', "other.csv": '"round","loss"'}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 import pandas as pd
@@ -12,14 +13,15 @@ from ...core.errors import BadInput
 from ...drawing.chart import Axis, Band, Chart, Line, Mark, Points, style
 from ...drawing.figure import Figure
 from ...drawing.plotly_figure import plotly_figure
+from ..privacy.privacy_guarantees import Guarantee
 from ..report.headline_metric import headlines_of
 from ..report.primary_metric import PrimaryMetric
-from ..report.run_metrics import describe
+from ..report.run_metrics import Metric, describe, guarantee
 from ..store.stored_run import StoredRun
-from .over_rounds import AXES, positions
+from .over_rounds import AXES, epsilon_title, positions
 
 # Elsewhere these names stand for totals, but the history has the value of each round.
-PER_ROUND = {
+TITLES = {
     "bytes_up": "Upload per round (bytes)",
     "bytes_down": "Download per round (bytes)",
     "seconds": "Training time per round (s)",
@@ -36,7 +38,8 @@ def metric_plot(run: StoredRun, metric: str | Sequence[str] | None, x: str) -> F
     test_columns = {f"test_{name}": name for name in (primary.name, "loss") if f"test_{name}" not in run.history}
     columns = [test_columns.get(column, column) if isinstance(column, str) else column for column in columns]
     table = _table(run, columns, x)
-    metrics = [describe(column, primary, headlines_of(run.experiment, run.events)) for column in columns]
+    spent = guarantee(run) if "epsilon" in columns else None
+    metrics = _metrics(run, columns, spent)
     marks: list[Mark] = []
     values: list[float] = []
     for i, each in enumerate(metrics):
@@ -49,14 +52,26 @@ def metric_plot(run: StoredRun, metric: str | Sequence[str] | None, x: str) -> F
             low, high = (mean - deviation).tolist(), (mean + deviation).tolist()
             marks.append(Band(across, low, high, colour=colour, opacity=0.2))
             values += low + high
-        title = PER_ROUND.get(each.name, each.title)
-        marks.append(Line(across, mean.tolist(), 2.5, dash, name=title, colour=colour, legend=len(metrics) > 1))
+        marks.append(Line(across, mean.tolist(), 2.5, dash, name=each.title, colour=colour, legend=len(metrics) > 1))
         if len(rounds) == 1:  # a line through one point is invisible
             marks.append(Points(across, mean.tolist(), colour=colour))
     horizontal = Axis.between(table[AXES[x][0]].min(), table[AXES[x][0]].max(), AXES[x][1], whole=x == "rounds")
-    vertical = Axis.around(values, title if len(metrics) == 1 else "")
-    note = f"Mean ± standard deviation of {1 + len(run.replicates)} seeds." if run.replicates else ""
-    return Figure("_and_".join(columns), plotly_figure(Chart(horizontal, vertical, marks, note=note)), table)
+    vertical = Axis.around(values, metrics[0].title if len(metrics) == 1 else "")
+    notes = [f"Mean ± standard deviation of {1 + len(run.replicates)} seeds."] if run.replicates else []
+    if spent and spent.caveats:
+        notes.append(str(spent))
+        table = table.rename(columns={"epsilon": f"epsilon{spent.qualification}"})
+    chart = Chart(horizontal, vertical, marks, note=" ".join(notes))
+    return Figure("_and_".join(columns), plotly_figure(chart), table)
+
+
+def _metrics(run: StoredRun, columns: Sequence[str], spent: Guarantee | None) -> list[Metric]:
+    """How each column is shown. Percentages would dwarf other values on their axis, so they stay fractions there."""
+    primary, headlines = PrimaryMetric.of(run.events), headlines_of(run.experiment, run.events)
+    labels = TITLES | ({"epsilon": epsilon_title(spent)} if spent else {})
+    metrics = [describe(column, primary, headlines) for column in columns]
+    metrics = [replace(each, label=labels.get(each.name, each.label)) for each in metrics]
+    return metrics if all(each.unit for each in metrics) else [replace(each, unit="") for each in metrics]
 
 
 def _table(run: StoredRun, columns: Sequence[Any], x: str) -> pd.DataFrame:

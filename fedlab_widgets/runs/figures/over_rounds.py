@@ -16,6 +16,7 @@ from ...core.events import RoundEnded, Started
 from ...drawing.chart import DASHES, Axis, Band, Chart, Label, Line, Mark, Points, Segments, last_of, style
 from ...drawing.numbers import number
 from ...drawing.theme import ATOMS, LINES
+from ..privacy.privacy_guarantees import Guarantee
 from ..report.headline_metric import formatted, headline_of
 from ..report.primary_metric import PrimaryMetric, client_history
 from ..report.run_metrics import guarantee
@@ -226,10 +227,14 @@ def epsilon(run: StoredRun, x: str = "rounds") -> Plot:
         raise BadInput(f"{run.path} has an infinite epsilon, because no noise was added")
     rounds = _Rounds(run, x)
     y = list(spent.by_round[:len(rounds.x)])
-    return Plot(Chart(rounds.axis, Axis.around(y, f"ε per {spent.unit} (δ = {spent.delta:.2g})", zero=True),
+    return Plot(Chart(rounds.axis, Axis.around(y, epsilon_title(spent), zero=True),
                       [Line(rounds.x, y, 2.5, name="ε", colour="blue", legend=False)],
                       note=str(spent) if spent.caveats else ""),
                 rounds.columns | {f"epsilon so far{spent.qualification}": y})
+
+
+def epsilon_title(spent: Guarantee) -> str:
+    return f"ε per {spent.unit} (δ = {spent.delta:.2g})"
 
 
 def started(run: StoredRun) -> Started:
