@@ -402,6 +402,30 @@ class Run(StoredRun, MemberHints):
             model = final_model(self, client, best, thresholds, plugged_in)
             return predict(model, x, group)
 
+    def predict_proba(
+        self, x: Any, client: int | str | None = None, *, best: bool = False, **objects: Any
+    ) -> np.ndarray:
+        """Predict the probability of each class, before any decision thresholds.
+
+        Args:
+            x: As in `predict`, like `client` and `best`.
+            **objects: As in `model`.
+
+        Returns:
+            An array [samples, classes], in the order of the task's labels. Example:
+            `run.predict_proba(new_patients)[:, 1]`.
+
+        Raises:
+            BadInput: If the task is no classification, and as `predict` does.
+        """
+        from .export.final_model import final_model
+        from .export.predict import predict_proba
+
+        if objects:
+            self._supply(objects, strict=None)
+        with cpu_only(self.events):
+            return predict_proba(final_model(self, client, best, False, False), x)
+
     def save_model(
         self,
         path: str | Path,

@@ -6,7 +6,7 @@ import os
 from collections.abc import Collection, Iterator, Mapping
 from functools import partial
 from itertools import chain
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 import torch
@@ -58,6 +58,11 @@ class Predictor(nn.Module):
             self.activation = activation_of(self.net, _as_inputs(x), self.select)
         self.probabilities = self.probabilities or bool(self.activation)
 
+    @property
+    def returns_probabilities(self) -> bool:
+        """Whether the class scores are probabilities. Several log-probabilities count as logits."""
+        return self.probabilities and self.activation != "log_softmax"
+
     def forward(self, x: Any, group: Tensor | None = None) -> Tensor:
         """`group` [B] holds each sample's group index; it is required if there are thresholds."""
         outputs = self.select(call(self.net, _as_inputs(x)))
@@ -90,9 +95,30 @@ def _as_inputs(x: Any) -> Tensor | Inputs:
 
 def predict(model: FinalModel, x: Any, group: Any) -> np.ndarray:
     """See `Run.predict`."""
-    net, task, shape = model.net, model.task, model.row_shape
     if model.kind == "language":
         return _next_tokens(model, x)
+    outputs, group, _ = _outputs(model, x, group)
+    if model.offsets is not None or group is not None:
+        try:
+            indices = torch.from_numpy(group_indices(group, model.groups, len(outputs)))
+        except ValueError as error:
+            raise BadInput(f"{error}{' (thresholds=False predicts without thresholds)' * (group is None)}") from None
+        outputs = outputs if model.offsets is None else with_thresholds(outputs, model.offsets[indices])
+    return (outputs.argmax(1) if model.kind == "classification" else outputs).cpu().numpy()
+
+
+def predict_proba(model: FinalModel, x: Any) -> np.ndarray:
+    """See `Run.predict_proba`."""
+    if model.kind != "classification":
+        raise BadInput(f"predict_proba needs a classifier, but the task's kind is {model.kind!r}; use run.predict(x)")
+    scores, _, predictor = _outputs(model, x, None)
+    scores = scores.cpu().double()
+    return (scores if predictor.returns_probabilities else scores.softmax(1)).numpy()
+
+
+def _outputs(model: FinalModel, x: Any, group: Any) -> tuple[Tensor, Any, Predictor]:
+    """The predictor's outputs without thresholds, the groups that were given or that x contains, and the predictor."""
+    net, task, shape = model.net, model.task, model.row_shape
     if isinstance(net, TextReader) or task.has_byte_texts and not model.backbone:
         shape = [] if isinstance(net, TextReader) else shape   # a language model reads texts of any length
         x = _encoded(x, shape)
@@ -118,14 +144,7 @@ def predict(model: FinalModel, x: Any, group: Any) -> np.ndarray:
             found.append(outputs[:1] if twice else outputs)
     if len({batch.shape[1:] for batch in found}) > 1:
         found = [nn.utils.rnn.pad_sequence([one for batch in found for one in batch], True, IGNORE)]
-    outputs = torch.cat(found)
-    if model.offsets is not None or group is not None:
-        try:
-            indices = torch.from_numpy(group_indices(group, model.groups, len(outputs)))
-        except ValueError as error:
-            raise BadInput(f"{error}{' (thresholds=False predicts without thresholds)' * (group is None)}") from None
-        outputs = outputs if model.offsets is None else with_thresholds(outputs, model.offsets[indices])
-    return (outputs.argmax(1) if model.kind == "classification" else outputs).cpu().numpy()
+    return torch.cat(found), group, cast(Predictor, predictor)
 
 
 @torch.no_grad()

@@ -111,7 +111,7 @@ def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:
         about["images"] = images
     if model.backbone:
         about["backbone"] = write_backbone(model.backbone, model.task, model.kind, folder)
-    if predictor.probabilities and predictor.activation != "log_softmax":
+    if predictor.returns_probabilities:
         about["returns_probabilities"] = True
     if model.schema or model.offsets is not None:
         (folder / portable_reader.PACKAGE).mkdir()
