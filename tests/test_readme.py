@@ -66,6 +66,21 @@ def test_files_in_commands_are_there():
     assert files and all((ROOT / file).exists() for file in files)
 
 
+@pytest.mark.slow
+def test_the_table_of_short_examples_runs(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    text = PAGES["README.md"]
+    names = {}
+    exec(re.search(r"```python\n(.*?)fl.Lab", text, re.S)[1], names)
+    experiment = names["experiment"].changed(rounds=1)
+    private = experiment.changed(local=experiment.local.private(epsilon=8))
+    names |= {"experiment": experiment, "changed": experiment.changed, "private": private, "run": fl.run(experiment)}
+    examples = re.findall(r"`(.+?)`", re.search(r"\| To \| Write \|(.*?)\n\n", text, re.S)[1])
+    assert len(examples) > 15
+    for code in examples:
+        assert eval(code, names) is not None, code
+
+
 # --- links, names and tables ----------------------------------------------------------------------------------------
 
 @cache
