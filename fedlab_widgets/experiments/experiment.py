@@ -215,13 +215,17 @@ class Experiment(Constructor, init=False):
         if not positional and keywords.keys() <= {*cls.model_fields, "method"}:
             return keywords
         from .editing import edit
-        from .path_aliases import depends_on_parts, rooted
+        from .path_aliases import depends_on_parts, our_changes, refuse_overriding, rooted
 
         paths = {key: rooted(key) for key in keywords}
         later = {key: value for key, value in keywords.items() if "." in paths[key] or depends_on_parts(paths[key])}
         whole = renamed({key: value for key, value in keywords.items() if key not in later}, paths)
         whole = spec_arguments(Experiment, positional, whole)
-        return fields_of(edit(validated(whole, Unchecked), later, Unchecked)) if later else whole
+        if not later:
+            return whole
+        start = validated(whole, Unchecked)
+        refuse_overriding(whole, our_changes(start, later))
+        return fields_of(edit(start, later, Unchecked))
 
     _with_auto = auto_validator()
 

@@ -5,20 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
-from numbers import Integral
+from types import SimpleNamespace
 from typing import Any
 
 from ..core.errors import BadInput
 from ..core.spec.aliases import TABLE, exact_paths, field_called, fields_with_slots, may_be_alias, public_path, renamed
 from ..core.spec.part import Spec, paths_in
+from ..core.spec.spec_text import non_default_fields
 from ..core.user_code.user_function import UserFunction
 from ..parts.local.base import Local
+from ..parts.schedule.clients_per_round import PER_ROUND, check_count
 from ..parts.schedule.samplers import Fixed
 from .changes import OPTIMISER
 from .experiment import Experiment, Unchecked
 from .paths import has_path, value_at
 
-PER_ROUND = "clients_per_round"
 SAMPLER = "schedule.sampler"
 SAMPLED = f"{SAMPLER}.m"
 ROOTS = (*Experiment.model_fields, "method", PER_ROUND)
@@ -87,13 +88,16 @@ def sampler_with_count(e: Experiment) -> dict[str, Any]:
     return {} if has_path(e, SAMPLED) else {SAMPLER: Fixed()}
 
 
-def check_count(count: Any) -> None:
-    """A float is refused even if it is whole, since 1.0 is more likely to mean all clients than one."""
-    if isinstance(count, bool) or not isinstance(count, Integral) or count < 1:
-        raise BadInput(
-            f"{PER_ROUND} = {count!r:.40} must be a number of clients, as an integer of at least 1; for all clients, "
-            "use schedule__sampler=fl.AllClients()"
-        )
+def refuse_overriding(given: Mapping[str, Any], paths: Iterable[str]) -> None:
+    """Raise BadInput if a path leads to a field in which one of the parts `given` by slot departs from its default."""
+    slots = SimpleNamespace(**given)
+    for path in paths:
+        parent, _, field = path.rpartition(".")
+        if not has_path(slots, parent) or not isinstance(part := value_at(slots, parent), Spec):
+            continue
+        names = next((names for names in part.alternatives if field in names), [field])
+        if any(name in names and value is not None for name, value in non_default_fields(part)):
+            raise BadInput(f"{public_path(path)} is set both by {part!r} and by a keyword; give it only once")
 
 
 @lru_cache(maxsize=1024)

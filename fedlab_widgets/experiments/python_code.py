@@ -14,6 +14,7 @@ from ..core.spec.auto import as_written, written_alike
 from ..core.spec.part import Part, Spec
 from ..core.spec.spec_text import non_default_fields
 from ..core.user_code.user_objects import UserObject
+from ..parts.schedule.clients_per_round import PER_ROUND
 from ..parts.schedule.lockstep import Lockstep
 from ..parts.schedule.samplers import Fixed
 from ..parts.task.arrays import Arrays
@@ -21,7 +22,6 @@ from .editing import edit, removal
 from .experiment import Experiment
 from .methods.named import FedAvg
 from .methods.swap import separate
-from .path_aliases import PER_ROUND
 from .reading_code import reading_of
 from .supplied import is_supplied, settings_of
 

@@ -9,7 +9,8 @@ from typing import Any
 from ..core.errors import BadInput
 from ..core.spec.aliases import renamed
 from ..experiments.experiment import Experiment
-from ..experiments.path_aliases import PER_ROUND, check_count, depends_on_parts, our_path, rooted, sampler_with_count
+from ..experiments.path_aliases import depends_on_parts, our_path, rooted, sampler_with_count
+from ..parts.schedule.clients_per_round import PER_ROUND, check_count
 from .sweep_grid import by_name
 from .sweep_methods import changed
 

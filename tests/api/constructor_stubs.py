@@ -10,7 +10,8 @@ from fedlab_widgets.core.spec.aliases import TABLE, field_called, fields_with_sl
 from fedlab_widgets.core.spec.auto import auto_fields
 from fedlab_widgets.core.spec.part import Spec
 from fedlab_widgets.core.spec.plain_signature import _type_name
-from fedlab_widgets.experiments.path_aliases import PER_ROUND, ROOTS, depends_on_parts, rooted
+from fedlab_widgets.experiments.path_aliases import ROOTS, depends_on_parts, rooted
+from fedlab_widgets.parts.schedule.clients_per_round import PER_ROUND
 
 SYNONYMS = sorted({name for path, others in TABLE["keywords"].items() for name in others.split()})
 PLAIN_TYPE = re.compile(r"((int|float|bool|None)( \| |$))+")

@@ -44,6 +44,10 @@ class Sampler(LegacySampler):
         """What a built-in sampler's `select` returns for eligible clients of these sizes."""
         return self.draw(len(sizes), round, key)
 
+    def _asks_for_more_than(self, clients: int) -> bool:
+        """Whether it takes all of so few clients, although its `phrase` names a larger number."""
+        return False
+
     def participation(self, clients: int) -> Participation:
         """Declare the sampling rate among `clients` eligible clients: `Participation(range(clients), rate, ...)`."""
         raise NotImplementedError(f"{type(self).__name__} must implement participation")

@@ -66,5 +66,8 @@ class BySize(Sampler):
         if user_defines(self, "draw") and not user_defines(self, "select"):
             yield f"a run does not call {type(self).__name__}.draw, which lacks the clients' sizes; override select"
 
+    def _asks_for_more_than(self, clients: int) -> bool:
+        return self.m > clients
+
     def phrase(self) -> str:
         return f"{self.m:,} clients, sampled without replacement in proportion to their sizes, participated"

@@ -10,6 +10,7 @@ from ...core.spec.part import part, slot
 from ...core.spec.problem import Problem
 from ...core.types import Cohort, Memory
 from .base import Sampler, Schedule
+from .clients_per_round import PER_ROUND, check_count
 from .participation import Participation, Unseen, may_train, training_clients
 from .samplers import Fixed, Full
 from .virtual_clock import Slow, SlowFactor, Spread, longest, work
@@ -92,9 +93,9 @@ class Lockstep(Schedule):
 
     @classmethod
     def _by_field(cls, positional, keywords):
-        count = "clients_per_round"
-        if count in keywords and count not in cls.model_fields:
-            keywords = renamed(keywords | {count: Fixed(m=keywords[count])}, {count: "sampler"})
+        if PER_ROUND in keywords and PER_ROUND not in cls.model_fields:
+            check_count(keywords[PER_ROUND])
+            keywords = renamed(keywords | {PER_ROUND: Fixed(m=keywords[PER_ROUND])}, {PER_ROUND: "sampler"})
         return super()._by_field(positional, keywords)
 
     def phrase(self):

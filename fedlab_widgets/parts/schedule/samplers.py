@@ -53,6 +53,9 @@ class Fixed(Sampler):
         sampling = Everyone() if self.m >= clients else FixedSampling(self.m, clients)
         return Participation(range(clients), min(self.m, clients) / clients, sampling, exact=True)
 
+    def _asks_for_more_than(self, clients: int) -> bool:
+        return self.m > clients
+
     def phrase(self):
         return f"{self.m:,} clients, sampled without replacement, participated"
 

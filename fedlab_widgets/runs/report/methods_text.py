@@ -336,7 +336,7 @@ def _clients(run, start) -> int | None:
 def _as_it_samples(schedule, clients):
     """A sampler that asks for more clients than there are takes them all."""
     sampler = dict(schedule).get("sampler")
-    takes_all = sampler and clients and dict(sampler).get("m", 0) > clients
+    takes_all = sampler and clients and sampler._asks_for_more_than(clients)
     return schedule.model_copy(update={"sampler": Full()}) if takes_all else schedule
 
 

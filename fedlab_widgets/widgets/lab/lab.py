@@ -16,7 +16,8 @@ from ...core.language import speaking, translate
 from ...core.threads import aside
 from ...engine.execution.executors import Executor
 from ...experiments.experiment import Experiment
-from ...experiments.path_aliases import PER_ROUND, our_path, rooted, sampler_with_count
+from ...experiments.path_aliases import our_path, rooted, sampler_with_count
+from ...parts.schedule.clients_per_round import PER_ROUND
 from ...runs.preparation import check_executor
 from ...runs.run import Run
 from ..form.form import Form

@@ -1,0 +1,19 @@
+"""The keyword `clients_per_round`, which experiments, sweeps and `fl.Synchronous` take in place of a sampler."""
+
+from __future__ import annotations
+
+from numbers import Integral
+from typing import Any
+
+from ...core.errors import BadInput
+
+PER_ROUND = "clients_per_round"
+
+
+def check_count(count: Any) -> None:
+    """A float is refused even if it is whole, since 1.0 is more likely to mean all clients than one."""
+    if isinstance(count, bool) or not isinstance(count, Integral) or count < 1:
+        raise BadInput(
+            f"{PER_ROUND} = {count!r:.40} must be a number of clients, as an integer of at least 1; for all clients, "
+            "use the sampler fl.AllClients()"
+        )
