@@ -89,8 +89,17 @@ class Figure(MemberHints):
             BadInput: For another suffix or width, a missing or read-only folder, or if Chrome is needed and not
                 installed.
         """
-        path = Path(path)
-        inches = _inches(width)
+        return self._save(Path(path), _inches(width), DOTS)
+
+    def savefig(self, path: str | Path, dpi: float = DOTS, bbox_inches: str = "tight") -> Path:
+        """`save` with the arguments of Matplotlib. Figures are always cropped tightly."""
+        if not isinstance(dpi, (int, float)) or not 10 <= dpi <= 1200:
+            raise BadInput(f"dpi = {dpi!r:.40} must be a number from 10 to 1200")
+        if bbox_inches != "tight":
+            raise BadInput(f"bbox_inches = {bbox_inches!r:.40} must be 'tight'; for another size, use save's width")
+        return self._save(Path(path), INCHES["column"], dpi)
+
+    def _save(self, path: Path, inches: float, dpi: float) -> Path:
         if path.suffix.lower() not in SUFFIXES:
             raise BadInput(f"path = {str(path)!r} must end in {', '.join(SUFFIXES[:-1])} or {SUFFIXES[-1]}")
         if not path.parent.is_dir():
@@ -99,10 +108,8 @@ class Figure(MemberHints):
         if kind == "html":
             self._keep(path, self._html())
         else:
-            _pictures([self], kind, inches, lambda figure, picture: figure._keep(path, picture))
+            _pictures([self], kind, inches, lambda figure, picture: figure._keep(path, picture), dpi=dpi)
         return path
-
-    savefig = save
 
     def _keep(self, path: Path, picture: bytes) -> None:
         write_files({_data_file(path): csv_text(self.data).encode(ENCODING), path: picture})
@@ -138,13 +145,13 @@ def drawings(figures: list[Figure], inches: float) -> list[str]:
 
 
 def _pictures(figures: Iterable[Figure], kind: str, inches: float, keep: Callable[[Figure, bytes], None],
-              said: Callable[[Figure], None] = lambda figure: None) -> None:
+              said: Callable[[Figure], None] = lambda figure: None, dpi: float = DOTS) -> None:
     """Draw the figures one after the other and hand each to `keep`. Raises BadInput where Chrome does not draw."""
     from choreographer.errors import BrowserDepsError, BrowserFailedError, ChromeNotFoundError
 
     way = "or save it as .html, which needs no browser"
     with ThreadPoolExecutor(1) as aside:   # a notebook's own thread has a loop already
-        drawn = aside.submit(asyncio.run, _drawn(figures, kind, inches, keep, said))
+        drawn = aside.submit(asyncio.run, _drawn(figures, kind, inches, keep, said, dpi))
         try:
             drawn.result()
         except ChromeNotFoundError:
@@ -155,7 +162,7 @@ def _pictures(figures: Iterable[Figure], kind: str, inches: float, keep: Callabl
             raise BadInput(f"Chrome could not render the .{kind} ({why}); try again, {way}") from None
 
 
-async def _drawn(figures, kind, inches, keep, said) -> None:
+async def _drawn(figures, kind, inches, keep, said, dpi) -> None:
     """By one browser that is closed whatever happens: one that never answers too."""
     from kaleido import Kaleido
 
@@ -165,7 +172,7 @@ async def _drawn(figures, kind, inches, keep, said) -> None:
             said(figure)
             copy = sized(figure.figure, inches)
             options = {"format": kind, "width": copy.layout.width, "height": copy.layout.height,
-                       "scale": DOTS / PIXELS if kind == "png" else 1}
+                       "scale": dpi / PIXELS if kind == "png" else 1}
             async with asyncio.timeout(PATIENCE):
                 if not opened:
                     await chrome.open()

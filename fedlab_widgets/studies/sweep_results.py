@@ -238,6 +238,8 @@ class Sweep(MemberHints):
         return Figure(f"{read}_by_{'_and_'.join(self.axes)}".replace(".", "_"),
                       plotly_figure(self.chart(read, kind, good)), numbers)
 
+    plot = figure
+
     @property
     def default_metric(self) -> str:
         """The primary metric: on the clients' own validation samples if a method personalises, else on the test set."""

@@ -30,11 +30,11 @@ def test_every_column_with_numbers_is_drawn_in_its_rounds(tmp_path):
             run.plot(*arguments)
 
 
-def test_percentages_stay_fractions_beside_other_values(tmp_path):
+def test_each_unit_has_its_own_axis(tmp_path):
     run = fl.run(QUICK, tmp_path / "run", progress=False)
-    accuracy = run.history.accuracy.dropna()
-    assert list(run.plot(["accuracy", "loss"]).figure.data[0].y) == pytest.approx(accuracy)
-    assert list(run.plot(["accuracy", "worst_client"]).figure.data[0].y) == pytest.approx(100 * accuracy)
+    lines = run.plot(["accuracy", "loss", "worst_client", "train_loss", "bytes_up"]).figure.data
+    assert [line.yaxis for line in lines] == ["y", "y", "y2", "y2", "y3"]
+    assert list(lines[0].y) == pytest.approx(100 * run.history.accuracy.dropna())
 
 
 @pytest.mark.filterwarnings("ignore:.*centralised")

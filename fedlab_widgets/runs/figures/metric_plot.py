@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 import pandas as pd
+import plotly.graph_objects as go
 
 from ...core.errors import BadInput
 from ...drawing.chart import Axis, Band, Chart, Line, Mark, Points, style
 from ...drawing.figure import Figure
+from ...drawing.panels import plotly_panels
 from ...drawing.plotly_figure import plotly_figure
-from ..privacy.privacy_guarantees import Guarantee
 from ..report.headline_metric import headlines_of
 from ..report.primary_metric import PrimaryMetric
 from ..report.run_metrics import Metric, describe, guarantee
@@ -27,6 +28,7 @@ TITLES = {
     "seconds": "Training time per round (s)",
     "simulated": "Simulated time per round (s)",
 }
+SHARED_AXES = {"train_loss": "loss", "bytes_down": "bytes_up"}  # besides these, percentages share an axis
 
 
 def metric_plot(run: StoredRun, metric: str | Sequence[str] | None, x: str) -> Figure:
@@ -39,10 +41,25 @@ def metric_plot(run: StoredRun, metric: str | Sequence[str] | None, x: str) -> F
     columns = [test_columns.get(column, column) if isinstance(column, str) else column for column in columns]
     table = _table(run, columns, x)
     spent = guarantee(run) if "epsilon" in columns else None
-    metrics = _metrics(run, columns, spent)
+    titles = TITLES | ({"epsilon": epsilon_title(spent)} if spent else {})
+    panels: dict[str, list[Metric]] = {}
+    for column in dict.fromkeys(columns):
+        each = describe(column, primary, headlines_of(run.experiment, run.events))
+        each = replace(each, label=titles.get(column, each.label))
+        panels.setdefault(each.unit or SHARED_AXES.get(column, column), []).append(each)
+    charts = {panel: _chart(run, table, metrics, x, columns) for panel, metrics in panels.items()}
+    if spent and spent.caveats:
+        charts["epsilon"] = replace(charts["epsilon"], note=str(spent))
+        table = table.rename(columns={"epsilon": f"epsilon{spent.qualification}"})
+    return Figure("_and_".join(columns), _drawn(charts, panels), table)
+
+
+def _chart(run: StoredRun, table: pd.DataFrame, metrics: Sequence[Metric], x: str, columns: list[str]) -> Chart:
+    """The metrics of one axis. Each takes its style from its place among all `columns`, since they share a legend."""
     marks: list[Mark] = []
     values: list[float] = []
-    for i, each in enumerate(metrics):
+    for each in metrics:
+        i = columns.index(each.name)
         rounds = table.dropna(subset=each.name)
         across, mean = rounds[AXES[x][0]].tolist(), each.factor * rounds[each.name]
         colour, dash = style(i)["colour"], style(i)["dash"]
@@ -57,21 +74,19 @@ def metric_plot(run: StoredRun, metric: str | Sequence[str] | None, x: str) -> F
             marks.append(Points(across, mean.tolist(), colour=colour))
     horizontal = Axis.between(table[AXES[x][0]].min(), table[AXES[x][0]].max(), AXES[x][1], whole=x == "rounds")
     vertical = Axis.around(values, metrics[0].title if len(metrics) == 1 else "")
-    notes = [f"Mean ± standard deviation of {1 + len(run.replicates)} seeds."] if run.replicates else []
-    if spent and spent.caveats:
-        notes.append(str(spent))
-        table = table.rename(columns={"epsilon": f"epsilon{spent.qualification}"})
-    chart = Chart(horizontal, vertical, marks, note=" ".join(notes))
-    return Figure("_and_".join(columns), plotly_figure(chart), table)
+    note = f"Mean ± standard deviation of {1 + len(run.replicates)} seeds." if run.replicates else ""
+    return Chart(horizontal, vertical, marks, note=note)
 
 
-def _metrics(run: StoredRun, columns: Sequence[str], spent: Guarantee | None) -> list[Metric]:
-    """How each column is shown. Percentages would dwarf other values on their axis, so they stay fractions there."""
-    primary, headlines = PrimaryMetric.of(run.events), headlines_of(run.experiment, run.events)
-    labels = TITLES | ({"epsilon": epsilon_title(spent)} if spent else {})
-    metrics = [describe(column, primary, headlines) for column in columns]
-    metrics = [replace(each, label=labels.get(each.name, each.label)) for each in metrics]
-    return metrics if all(each.unit for each in metrics) else [replace(each, unit="") for each in metrics]
+def _drawn(charts: Mapping[str, Chart], panels: Mapping[str, Sequence[Metric]]) -> go.Figure:
+    """One chart, or several under one another, each under the titles of its metrics."""
+    if len(charts) == 1:
+        return plotly_figure(*charts.values())
+    titled = {}
+    for panel, chart in charts.items():
+        title = ", ".join(each.title for each in panels[panel])
+        titled[title] = replace(chart, y=replace(chart.y, title=""))
+    return plotly_panels(titled, across=1, tall=130)
 
 
 def _table(run: StoredRun, columns: Sequence[Any], x: str) -> pd.DataFrame:
