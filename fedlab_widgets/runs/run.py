@@ -241,8 +241,8 @@ class Run(StoredRun, MemberHints):
         """Plot a column of `history`. With several seeds, it shows their mean and standard deviation.
 
         Args:
-            metric: The column, such as "accuracy", "loss" or "epsilon", or a list of columns. By default the task's
-                primary metric.
+            metric: The column, such as "accuracy", "loss" or "epsilon", or a list of columns, which get a panel for
+                each unit. By default the task's primary metric.
             x: The horizontal axis: "rounds", "MB", "seconds" or "time" (virtual), all of the first seed.
 
         Returns:
@@ -361,7 +361,7 @@ class Run(StoredRun, MemberHints):
         Without `x`, it predicts the run's own held-out samples, from which the recorded metrics were computed.
 
         Args:
-            x: A data frame or file with the columns of the training table, features in the task's form (arrays, a
+            x: A data frame or file with the columns of the training table, prepared features (arrays, a
                 Dataset or a DataLoader), a list of texts, or image files, folders and PIL images. A folder's images
                 are sorted by path. After a join, a list or dict of the tables. Scale arrays of pixels for a built-in
                 dataset first, with its `normalise`.
@@ -425,6 +425,35 @@ class Run(StoredRun, MemberHints):
             self._supply(objects, strict=None)
         with cpu_only(self.events):
             return predict_proba(final_model(self, client, best, False, False), x)
+
+    def evaluate(
+        self, x: Any, y: Any, client: int | str | None = None, group: Any = None, *, best: bool = False, **objects: Any
+    ) -> dict[str, float]:
+        """Score the model of `predict` on new samples, for classification or regression. No epsilon covers the result.
+
+        Args:
+            x: As in `predict`, like `client`, `group` and `best`.
+            y: The label of each sample, as in the training data; for regression, its target.
+            **objects: As in `model`.
+
+        Returns:
+            The task's metrics and the loss, under their names in `history`. Example:
+            `run.evaluate(new_patients, new_patients["disease"])["accuracy"]`.
+
+        Raises:
+            BadInput: For another kind of task, a run on real sites, or an unknown label, and as `predict` does.
+        """
+        from .export.evaluate import evaluate
+        from .export.final_model import final_model
+        from .store.trained_model import restored
+
+        if self.experiment.task.at_sites:
+            raise BadInput("a run on real sites cannot evaluate new samples; score run.predict(x) with scikit-learn")
+        self._supply(objects, strict=None)
+        with cpu_only(self.events):
+            model = final_model(self, client, best, True, False)
+            plan, _ = restored(RunFolder(self.path), self.experiment, self._checkpoint(best))
+            return evaluate(model, plan.world, x, y, group)
 
     def save_model(
         self,
@@ -783,6 +812,7 @@ def run(
     workers: int | None = None,
     chunk: int | None = None,
     on_round: OnRound | None = None,
+    seed: int | None = None,
     **unknown: Never,
 ) -> Run:
     """Train an experiment and record it in a new folder.
@@ -804,6 +834,7 @@ def run(
             functions, lazy Datasets and several GPUs then use worker processes; by default only a long run does.
         chunk: The number of clients that each worker trains together, overriding the executor's.
         on_round: Called with a `RoundResult` after each round. Returning True stops the run.
+        seed: Replaces the experiment's seed.
 
     Returns:
         The `Run` of the first seed, with the others as its `replicates`. If training diverges or runs out of memory,
@@ -824,6 +855,8 @@ def run(
         raise BadInput(f"seeds = {seeds!r} is not allowed: expected an integer from 1 to 1000")
     check_callback(on_round)
     experiment = refreshed(cut(experiment))
+    if seed is not None:
+        experiment = experiment.changed(seed=seed)
     plan, placed_executor = ready(experiment, executor, device, workers, chunk)
     path = folder_for(experiment, out)
     if seeds == 1:

@@ -97,13 +97,10 @@ def predict(model: FinalModel, x: Any, group: Any) -> np.ndarray:
     """See `Run.predict`."""
     if model.kind == "language":
         return _next_tokens(model, x)
-    outputs, group, _ = _outputs(model, x, group)
-    if model.offsets is not None or group is not None:
-        try:
-            indices = torch.from_numpy(group_indices(group, model.groups, len(outputs)))
-        except ValueError as error:
-            raise BadInput(f"{error}{' (thresholds=False predicts without thresholds)' * (group is None)}") from None
-        outputs = outputs if model.offsets is None else with_thresholds(outputs, model.offsets[indices])
+    batches, group = input_batches(model, x, group)
+    outputs, _ = _predicted(model, batches)
+    if (offsets := sample_offsets(model, group, len(outputs))) is not None:
+        outputs = with_thresholds(outputs, offsets)
     return (outputs.argmax(1) if model.kind == "classification" else outputs).cpu().numpy()
 
 
@@ -111,13 +108,16 @@ def predict_proba(model: FinalModel, x: Any) -> np.ndarray:
     """See `Run.predict_proba`."""
     if model.kind != "classification":
         raise BadInput(f"predict_proba needs a classifier, but the task's kind is {model.kind!r}; use run.predict(x)")
-    scores, _, predictor = _outputs(model, x, None)
+    scores, predictor = _predicted(model, input_batches(model, x, None)[0])
     scores = scores.cpu().double()
     return (scores if predictor.returns_probabilities else scores.softmax(1)).numpy()
 
 
-def _outputs(model: FinalModel, x: Any, group: Any) -> tuple[Tensor, Any, Predictor]:
-    """The predictor's outputs without thresholds, the groups that were given or that x contains, and the predictor."""
+def input_batches(model: FinalModel, x: Any, group: Any) -> tuple[Iterator[tuple[Any, bool]], Any]:
+    """The model's inputs for new samples, and the groups that were given or that x contains.
+
+    Each batch says whether it holds one sample twice, because a bare `squeeze()` would drop the axis of a single one.
+    """
     net, task, shape = model.net, model.task, model.row_shape
     if isinstance(net, TextReader) or task.has_byte_texts and not model.backbone:
         shape = [] if isinstance(net, TextReader) else shape   # a language model reads texts of any length
@@ -130,21 +130,41 @@ def _outputs(model: FinalModel, x: Any, group: Any) -> tuple[Tensor, Any, Predic
             x, group = prepared(x, model.schema, group, None if model.offsets is None else model.groups)
     except ValueError as error:
         raise BadInput(str(error)) from None
-    predictor, found = None, []
     samples = is_dataset(x) and not hasattr(x, "toarray")
     if samples and isinstance(x, list):   # tuples of numbers are rows of features
         samples = bool(x) and (isinstance(x[0], Mapping) or not all(map(np.isscalar, x[0])))
-    with torch.no_grad(), seeded(0):
+
+    def batches() -> Iterator[tuple[Any, bool]]:
         for batch in (_from_texts(x, task) if is_tokenised(task) and not model.backbone else
                       _from_dataset(x, task) if samples else _from_arrays(x, shape, task)):
-            twice = len(batch) == 1 and _is_indexable(batch)   # a bare squeeze() would drop the batch axis
-            inputs = as_model_input(net, batch[[0, 0]] if twice else batch)
+            twice = len(batch) == 1 and _is_indexable(batch)
+            yield as_model_input(net, batch[[0, 0]] if twice else batch), twice
+
+    return batches(), group
+
+
+def sample_offsets(model: FinalModel, group: Any, samples: int) -> Tensor | None:
+    """The decision thresholds of each sample's group; None if the model has none."""
+    if model.offsets is None and group is None:
+        return None
+    try:
+        indices = torch.from_numpy(group_indices(group, model.groups, samples))
+    except ValueError as error:
+        raise BadInput(f"{error}{' (thresholds=False predicts without thresholds)' * (group is None)}") from None
+    return None if model.offsets is None else model.offsets[indices]
+
+
+def _predicted(model: FinalModel, batches: Iterator[tuple[Any, bool]]) -> tuple[Tensor, Predictor]:
+    """The outputs for all samples, without thresholds, and the predictor that gave them."""
+    predictor, found = None, []
+    with torch.no_grad(), seeded(0):
+        for inputs, twice in batches:
             predictor = predictor or Predictor(model, inputs)
             outputs = predictor(inputs)
             found.append(outputs[:1] if twice else outputs)
     if len({batch.shape[1:] for batch in found}) > 1:
         found = [nn.utils.rnn.pad_sequence([one for batch in found for one in batch], True, IGNORE)]
-    return torch.cat(found), group, cast(Predictor, predictor)
+    return torch.cat(found), cast(Predictor, predictor)
 
 
 @torch.no_grad()
@@ -215,6 +235,9 @@ def as_model_input(net: nn.Module, x: Any) -> Any:
 
 def _from_arrays(x: Any, shape: list[int], task: Task) -> Iterator[Any]:
     form = f"[samples, {', '.join(map(str, shape)) or '...'}]"
+    advice = f"pass an array {form}"
+    if task.table_schema():
+        advice = "pass a data frame, such as frame.iloc[[0]] for one row; an array would not be preprocessed"
     try:
         if isinstance(x, Mapping):
             x = {key: torch.tensor(as_array(values)) for key, values in x.items()}
@@ -224,7 +247,7 @@ def _from_arrays(x: Any, shape: list[int], task: Task) -> Iterator[Any]:
         else:
             x = torch.from_numpy(as_array(x).astype(np.float64))
     except (TypeError, ValueError) as error:
-        raise BadInput(f"x contains non-numeric values ({error}); pass an array {form}") from None
+        raise BadInput(f"x contains non-numeric values ({error}); {advice}") from None
     if isinstance(x, Tensor) and (not x.dim() or shape and list(x.shape[1:]) != shape):
         raise BadInput(f"x has shape {list(x.shape)}, but the model expects {form}; pass samples in the form of the "
                        "task's features")

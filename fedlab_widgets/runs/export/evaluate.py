@@ -1,0 +1,78 @@
+"""The metrics of a trained model on new samples, computed as the run computes those of its test set."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from ...core.data.client_data import Data
+from ...core.data.model_io import call
+from ...core.data.scores import Scores
+from ...core.errors import BadInput
+from ...core.identifiers import matcher
+from ...core.random.rng import seeded
+from ...core.world import World
+from ...engine.metrics.scoring import recorded_metrics
+from .final_model import FinalModel
+from .predict import input_batches, sample_offsets
+
+
+@torch.no_grad()
+def evaluate(model: FinalModel, world: World, x: Any, y: Any, group: Any) -> dict[str, float]:
+    """See `Run.evaluate`. The world has the task, with its loss and metrics."""
+    task, data = world.task, world.data
+    targets = _targets(y, data)
+    batches, group = input_batches(model, x, group)
+    offsets = sample_offsets(model, group, len(targets))
+    scores = Scores(recorded_metrics(world), data)
+    samples = 0
+    with seeded(0):
+        for inputs, twice in batches:
+            outputs = call(model.net, inputs)
+            prediction = task.prediction(outputs, data)
+            size = 1 if twice else len(prediction)
+            rows = torch.arange(samples, samples + size)
+            samples += size
+            if samples > len(targets):  # only counted, for the error below
+                continue
+            loss = task.summed_loss(outputs, targets[rows.repeat(2) if twice else rows], data) / (1 + twice)
+            scores.add(prediction[:size], targets[rows], float(loss), None if offsets is None else offsets[rows])
+    if samples != len(targets) or not samples:
+        raise BadInput(f"y has {len(targets):,} values for {samples:,} samples; pass one for each sample")
+    return scores.values() | {"loss": scores.loss / scores.samples}
+
+
+def _targets(y: Any, data: Data) -> Tensor:
+    """The targets as the run's own are stored: class indices, or scaled values."""
+    if data.kind == "classification":
+        return _class_indices(np.asarray(y).reshape(-1).tolist(), data.labels)
+    if data.kind != "regression":
+        raise BadInput(
+            f"evaluate scores classification and regression, but the task's kind is {data.kind!r}; use run.predict(x) "
+            "with a metric of your own"
+        )
+    try:
+        values = torch.tensor(np.asarray(y, dtype=np.float64)).reshape(len(y), *data.y.shape[1:])
+    except (TypeError, ValueError, RuntimeError):
+        raise BadInput(f"y = {y!r:.60} must hold {data.y.shape[1:].numel()} number(s) for each sample") from None
+    if not values.isfinite().all():
+        raise BadInput("y has missing or infinite values; leave out these samples")
+    if data.target_std:
+        mean, std = values.new_tensor(data.target_mean), values.new_tensor(data.target_std)
+        values = ((values.reshape(-1, len(std)) - mean) / std).view(values.shape)
+    return values.to(data.y.dtype)
+
+
+def _class_indices(y: list[Any], labels: tuple[str, ...]) -> Tensor:
+    """Classes are given by their labels or, where no label could be mistaken for an index, by their indices."""
+    find = matcher(labels)
+    indices = {} if any(label.isdecimal() for label in labels) else {index: index for index in range(len(labels))}
+    for value in dict.fromkeys(y):
+        if (label := find(value)) is not None:
+            indices[value] = labels.index(label)
+        elif value not in indices:
+            raise BadInput(f"y contains {value!r:.40}, which is not one of the task's labels: {', '.join(labels):.200}")
+    return torch.tensor([indices[value] for value in y], dtype=torch.int64)
