@@ -385,6 +385,7 @@ from .parts.schedule.buffer import Buffer as _Buffer
 from .parts.schedule.by_size import BySize as _BySize
 from .parts.schedule.come_and_go import ComeAndGo as ComeAndGo
 from .parts.schedule.fixed_tick import FixedTick as FixedTick
+from .parts.schedule.fraction_sampler import FractionSampler as _FractionSampler
 from .parts.schedule.lockstep import Lockstep as _Lockstep
 from .parts.schedule.samplers import Fixed as _Fixed
 from .parts.schedule.samplers import Full as Full
@@ -613,6 +614,8 @@ class Float16(_Float16):
     def __init__(self, format: Any = ...) -> None: ...
 class FoolsGold(_FoolsGold):
     def __init__(self, kappa: float = ...) -> None: ...
+class FractionSampler(_FractionSampler):
+    def __init__(self, fraction: float = ...) -> None: ...
 class FreeRider(_FreeRider):
     def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., size: float = ..., liars: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
 class GCE(_GCE):

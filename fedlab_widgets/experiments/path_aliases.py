@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from types import SimpleNamespace
@@ -15,14 +15,14 @@ from ..core.spec.spec_text import non_default_fields
 from ..core.user_code.user_function import UserFunction
 from ..parts.local.base import Local
 from ..parts.schedule.clients_per_round import PER_ROUND, check_count
-from ..parts.schedule.samplers import Fixed
 from .changes import OPTIMISER
 from .experiment import Experiment, Unchecked
 from .paths import has_path, value_at
 
 SAMPLER = "schedule.sampler"
-SAMPLED = f"{SAMPLER}.m"
-ROOTS = (*Experiment.model_fields, "method", PER_ROUND)
+# The keywords that also choose a sampler: the path that each sets, and the sampler if the experiment's lacks it.
+SAMPLING = {PER_ROUND: (f"{SAMPLER}.m", "fl.fixed"), "fraction_fit": (f"{SAMPLER}.fraction", "fl.fraction_sampler")}
+ROOTS = (*Experiment.model_fields, "method", *SAMPLING)
 
 
 def our_changes(e: Experiment, changes: Mapping[str, Any]) -> dict[str, Any]:
@@ -39,13 +39,9 @@ def our_changes(e: Experiment, changes: Mapping[str, Any]) -> dict[str, Any]:
     with suppress(BadInput):  # the edit itself reports it
         e = edit(e, {path: changes[key] for key, path in paths.items() if not depends_on_parts(path)}, Unchecked)
     ours = renamed(changes, {key: our_path(path, [e]) for key, path in paths.items()})
-    if PER_ROUND not in paths.values():
-        return ours
-    check_count(ours[SAMPLED])
-    sampler = sampler_with_count(e)
-    if sampler and SAMPLER in ours:
-        raise BadInput(f"{PER_ROUND} and {SAMPLER} both choose how clients are sampled; give only one of them")
-    return sampler | ours
+    if PER_ROUND in paths.values():
+        check_count(ours[our_path(PER_ROUND, [e])])
+    return sampler_for(e, paths.values()) | ours
 
 
 def rooted(key: str) -> str:
@@ -64,13 +60,13 @@ def depends_on_parts(path: str) -> bool:
     """Whether a path's meaning is known only from the parts: it lacks its slot, or a step may be an alias."""
     if not isinstance(path, str):
         return False
-    return path == PER_ROUND or bool(_settings_called(path)) or any(map(may_be_alias, path.split(".")[1:]))
+    return path in SAMPLING or bool(_settings_called(path)) or any(map(may_be_alias, path.split(".")[1:]))
 
 
 def our_path(path: str, experiments: Sequence[Experiment]) -> str:
     """Resolve a path with the parts of these experiments. It stays as it is if one has it, or if none has a meaning."""
-    if path == PER_ROUND:
-        return SAMPLED
+    if path in SAMPLING:
+        return SAMPLING[path][0]
     if not depends_on_parts(path):
         return path
     find = _meaning if "." in path else _only_setting
@@ -78,14 +74,22 @@ def our_path(path: str, experiments: Sequence[Experiment]) -> str:
     return path if path in meanings or not meanings else meanings[0]
 
 
-def sampler_with_count(e: Experiment) -> dict[str, Any]:
-    """The change after which an experiment samples a fixed number of clients; empty if it already does."""
+def sampler_for(e: Experiment, paths: Collection[Any]) -> dict[str, Any]:
+    """The change of sampler that one of these `rooted` keys needs; empty if the experiment's sampler serves."""
+    keywords = [keyword for keyword in SAMPLING if keyword in paths]
+    if not keywords:
+        return {}
     if not has_path(e, SAMPLER):
         raise BadInput(
-            f"{PER_ROUND} needs synchronous rounds, but the schedule is {e.schedule!r}; leave it out, or use "
+            f"{keywords[0]} needs synchronous rounds, but the schedule is {e.schedule!r}; leave it out, or use "
             "schedule=fl.Synchronous()"
         )
-    return {} if has_path(e, SAMPLED) else {SAMPLER: Fixed()}
+    path, sampler = SAMPLING[keywords[0]]
+    if len(keywords) == 1 and has_path(e, path):
+        return {}
+    if len(choices := [*keywords, *{SAMPLER} & {*paths}]) > 1:
+        raise BadInput(f"{choices[0]} and {choices[1]} both choose how clients are sampled; give only one of them")
+    return {SAMPLER: sampler}
 
 
 def refuse_overriding(given: Mapping[str, Any], paths: Iterable[str]) -> None:

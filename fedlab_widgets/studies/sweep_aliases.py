@@ -9,7 +9,7 @@ from typing import Any
 from ..core.errors import BadInput
 from ..core.spec.aliases import renamed
 from ..experiments.experiment import Experiment
-from ..experiments.path_aliases import depends_on_parts, our_path, rooted, sampler_with_count
+from ..experiments.path_aliases import depends_on_parts, our_path, rooted, sampler_for
 from ..parts.schedule.clients_per_round import PER_ROUND, check_count
 from .sweep_grid import by_name
 from .sweep_methods import changed
@@ -24,8 +24,8 @@ def with_our_paths(experiment: Experiment, axes: Any, tune: Any) -> tuple[Experi
     given = [each for each in (axes, tune) if isinstance(each, Mapping)]
     paths = {key: rooted(key) for each in given for key in each}
     if isinstance(experiment, Experiment) and any(map(depends_on_parts, paths.values())):
-        if PER_ROUND in paths.values():
-            experiment = experiment.changed(**sampler_with_count(experiment))
+        if sampler := sampler_for(experiment, paths.values()):
+            experiment = experiment.changed(**sampler)
         rows = [experiment]
         if isinstance(axes, Mapping):
             axes = {key: list(values) if isinstance(values, Iterator) else values for key, values in axes.items()}

@@ -1,5 +1,6 @@
 """Exact synonyms, other spellings and positional arguments give the very value that our own names give."""
 
+import asyncio
 import json
 import re
 import warnings
@@ -11,6 +12,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES, TABLE, main_field, public_field
+from fedlab_widgets.experiments.paths import value_at
 
 from ..api.constructor_stubs import aliases_of, american
 
@@ -68,6 +70,8 @@ def test_a_class_has_two_names_and_shows_one(name, public):
         ("QUICK.changed(method=fl.FedLC(), local__learning_rate=1)", "QUICK.changed(method=fl.FedLC(), lr=1)"),
         ("QUICK.changed(attack='sign_flip', attack__malicious=0.5)", "QUICK.changed(attack=fl.SignFlip(liars=0.5))"),
         ("QUICK.changed(clients_per_round=2)", "QUICK.changed(schedule=SAMPLES_TWO)"),
+        ("QUICK.changed(fraction_train=0.5)", "QUICK.changed(schedule__sampler=fl.FractionSampler(0.5))"),
+        ("QUICK.changed(fraction_fit=0.5).changed(clients_per_round=2)", "QUICK.changed(schedule=SAMPLES_TWO)"),
         ("fl.recipe('fedprox').changed(num_rounds=3)", "fl.recipe('fedprox').changed(rounds=3)"),
         ("fl.IidPartitioner(num_partitions=5)", "fl.IID(clients=5)"),
         ("fl.Quantise(bits=8).bits", "8"),
@@ -129,6 +133,8 @@ def test_every_alias_and_main_argument_of_every_class_reaches_its_field():
         "QUICK.changed(clients_per_round=2, schedule__sampler='poisson')",
         "QUICK.changed(clients_per_round=2, method=fl.FedBuff(size=2))",
         "QUICK.changed(clients_per_round=1.0)",
+        "QUICK.changed(clients_per_round=2, fraction_fit=0.5)",
+        "QUICK.changed(fraction_fit=2)",
         "fl.sweep(QUICK, {'clients_per_round': [2, 1.0]})",
         "QUICK.changed(epsilon=3)",
         "QUICK.changed(dropout=0.2)",
@@ -152,6 +158,18 @@ def test_a_near_synonym_is_refused():
 def test_clients_per_round_keeps_a_sampler_that_has_a_count():
     by_size = QUICK.changed(schedule__sampler=fl.BySize(m=3))
     assert by_size.changed(clients_per_round=2).schedule.sampler == fl.BySize(m=2)
+
+
+@pytest.mark.parametrize("fraction, clients, count", [(0.29, 100, 29), (0.5, 7, 3), (0.01, 7, 1), (1.0, 7, 7)])
+def test_a_fraction_of_the_clients_follows_their_number(fraction, clients, count):
+    sampler = QUICK.changed(fraction_fit=fraction).changed(clients=clients).schedule.sampler
+    key = torch.tensor(3)
+    assert torch.equal(sampler.draw(clients, 1, key), fl.Fixed(m=count).draw(clients, 1, key))
+    assert sampler.participation(clients) == fl.Fixed(m=count).participation(clients)
+
+
+def test_a_seed_for_the_run_is_the_experiments(tmp_path):
+    assert fl.run(QUICK, tmp_path / "run", seed=7, progress=False).experiment == QUICK.changed(seed=7)
 
 
 def test_a_users_own_name_is_never_an_alias(tmp_path):
@@ -221,6 +239,25 @@ def test_a_keyword_without_its_slot_is_tuned_for_the_methods_that_have_it(tmp_pa
 def test_the_lab_shows_a_setting_under_any_name(tmp_path):
     lab = fl.Lab(QUICK, show=["clients_per_round", "learning_rate", "local__batch_size"], out=tmp_path)
     assert lab.form.only == ("schedule.sampler.m", "local.lr", "local.batch")
+    lab.close()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name, path, values",
+    [
+        ("learning_rate", "local.lr", [0.1, 0.2]),
+        ("max_grad_norm", "local.clip", [0.5, 2]),
+        ("num_clients", "partition.clients", [2, 3]),
+        ("clients_per_round", "schedule.sampler.m", [1, 3]),
+    ],
+)
+def test_the_lab_varies_a_setting_under_any_name(tmp_path, name, path, values):
+    lab = fl.Lab(QUICK.changed(local=fl.SGD().private(8), clients_per_round=2, rounds=1), out=tmp_path)
+    lab.vary(name, values, seeds=1)
+    asyncio.run(lab.wait())
+    trained = [fl.open_run(spec.parent).experiment for spec in tmp_path.rglob("spec.json")]
+    assert {*values} <= {value_at(e, path) for e in trained}
     lab.close()
 
 

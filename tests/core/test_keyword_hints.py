@@ -13,6 +13,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec import synonyms
 from fedlab_widgets.core.spec.aliases import TABLE
+from fedlab_widgets.experiments.path_aliases import SAMPLING
 from fedlab_widgets.experiments.paths import value_at
 
 DEFAULT = fl.Experiment()
@@ -29,7 +30,7 @@ VALUES = {
     "hidden": (8, 4), "delta": 1e-6, "name": "mine", "deterministic": True,
     "evaluate": fl.Evaluation(every=3), "method": fl.FedProx(),
     **dict.fromkeys(("momentum", "beta", "beta1", "beta2", "q", "liars", "lr", "dropout", "spread", "lr_decay",
-                     "fraction"), 0.3)}
+                     "fraction", "fraction_fit"), 0.3)}
 SETTINGS = sorted({name for path, others in (*KEYWORDS.items(), *NEAR.items())
                    if not path.startswith(("task.", "run."))
                    for name in (path.split(".")[-1], *others.split())}
@@ -47,7 +48,7 @@ def experiments(text, value=None):
     """The path that each alternative of a hint names, and the experiment that its code makes."""
     found = [re.search(r"set ([\w.]+), as in (.*)", each).groups() for each in text.split(", or ")]
     scope = {"fl": fl, "experiment": DEFAULT, "value": value}
-    found = [(path.replace("clients_per_round", "schedule.sampler.m"), code) for path, code in found]
+    found = [(SAMPLING[path][0] if path in SAMPLING else path, code) for path, code in found]
     return {path.replace("correct.", "local.correct.0.").replace("fairness.", "fairness.0."):
             eval(code.replace("...", "value"), scope) for path, code in found}
 
@@ -79,7 +80,7 @@ def test_every_field_of_an_experiment_is_in_the_table():
     lambda **keywords: fl.sweep(DEFAULT, {"seed": [1]}, **keywords), lambda **keywords: fl.recipe("krum", **keywords),
     lambda **keywords: fl.from_arrays(X, Y, **keywords), lambda **keywords: fl.from_frame(FRAME, "out", **keywords)])
 def test_every_call_turns_a_fraction_into_a_sampler(call):
-    assert experiments(hint(call, fraction_fit=0.5))["schedule.sampler.m"].schedule.sampler == fl.Fixed(m=5)
+    assert experiments(hint(call, min_fit_clients=5))["schedule.sampler.m"].schedule.sampler == fl.Fixed(m=5)
 
 
 @pytest.mark.parametrize(("name", "value", "changes"), [

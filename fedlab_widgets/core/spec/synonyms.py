@@ -22,7 +22,7 @@ _VALUES: dict[str, Callable[[Any], str]] = {
     "betas": lambda pair: f"{pair[0]}, beta2={pair[1]}",
     "config": lambda config: str(config.num_rounds),
     **dict.fromkeys(("n_jobs", "num_workers"), lambda count: str(max(count, 1) if count >= 0 else None)),
-    **dict.fromkeys(("fraction_evaluate", "fraction_eval", "fraction_fit", "fraction_train"),
+    **dict.fromkeys(("fraction_evaluate", "fraction_eval"),
                     lambda share: f"max(1, int({share:g} * experiment.stated_clients))"),
 }
 

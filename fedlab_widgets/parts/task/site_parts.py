@@ -16,7 +16,8 @@ from ...core.user_code.user_objects import UserObject, is_custom_class, runs_use
 
 ALLOWED = {slot: frozenset(names.split()) for slot, names in {
     "task": "site_tables", "partition": "natural", "net": "logistic mlp branches model_file", "network": "instant",
-    "schedule": "lockstep", "sampler": "full fixed poisson in_turn by_size", "distribute": "broadcast keep_layers",
+    "schedule": "lockstep", "sampler": "full fixed fraction_sampler poisson in_turn by_size",
+    "distribute": "broadcast keep_layers",
     "local": """sgd adam adam_w private_sgd head_then_body least_loss ordered_dropout sub_models fedala fedbabu fedlc
         fedntd fedrod gce lg_fedavg per_fedavg pfedme""",
     "correct": """contrastive control_variate dynamic_regulariser l1_penalty normalise_steps prototypes proximal

@@ -16,8 +16,7 @@ from ...core.language import speaking, translate
 from ...core.threads import aside
 from ...engine.execution.executors import Executor
 from ...experiments.experiment import Experiment
-from ...experiments.path_aliases import our_path, rooted, sampler_with_count
-from ...parts.schedule.clients_per_round import PER_ROUND
+from ...experiments.path_aliases import our_path, rooted, sampler_for
 from ...runs.preparation import check_executor
 from ...runs.run import Run
 from ..form.form import Form
@@ -144,8 +143,8 @@ class Lab(w.VBox):
         show, views = [show] if isinstance(show, str) else show, checked_views(views)
         if show:
             shown = experiment or Experiment()
-            if PER_ROUND in map(rooted, show):
-                experiment = shown.changed(**sampler_with_count(shown))
+            if sampler := sampler_for(shown, [*map(rooted, show)]):
+                experiment = shown.changed(**sampler)
             show = [our_path(rooted(path), [shown]) for path in show]
         old = open_labs.predecessor(name)
         self.name, self.out, self.opened = name or "lab", out, False
@@ -215,7 +214,7 @@ class Lab(w.VBox):
         If it is the axis already, the current settings are added as a further curve. See `wait` and `sweeps`.
 
         Args:
-            control: The dotted path of any number, such as "local.lr"; or "clients", "partition", "method",
+            control: Any number, named as in `changed`, such as "lr"; or "clients", "partition", "method",
                 "aggregate", "fairness", "epsilon", "participation", "attack", "malicious" or "encode"; or its label.
             values: Numbers as the control shows them, or the names of its entries. By default, the lab proposes some.
             seeds: The number of runs at each value; 3 for a first curve.

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from ....core.errors import BadInput
 from ....core.language import translate
+from ....experiments.path_aliases import our_path, rooted
 from ....experiments.paths import value_at, within
 from ..settings.client_roles import client_count
 from ..settings.featured import featured
@@ -28,7 +29,10 @@ def proposed_axis(settings: Settings, name: str) -> Axis:
     keys = {label.casefold(): key for key, label in labels.items()}
     keys |= {shown[key].path: key for key in ("clients", "parameter", "epochs") if shown[key].path}
     numbers = {number_label(e, path).casefold(): path for path in numbers_of(e)}
-    key = name if name in AXES else (numbers | keys).get(str(name).casefold(), name)
+    key = name if name in AXES else (numbers | keys).get(str(name).casefold())
+    if key is None:
+        path = our_path(rooted(name), [e])
+        key = keys.get(path, path)
     key = AXES.get(key, key)
     if key not in AXES and not (isinstance(key, str) and is_number(e, key)):
         raise unknown_setting(e, "control", name, [*AXES])

@@ -16,6 +16,7 @@ from ....experiments.methods.identity import label_of_parts
 from ....experiments.paths import value_at, within
 from ....experiments.remedies import remedies
 from ....parts.partition.base import Partition
+from ....parts.schedule.fraction_sampler import FractionSampler
 from ....parts.schedule.samplers import Fixed, Full, InTurn, Poisson
 from ...kit import field_texts
 from ...kit.field_texts import page
@@ -176,6 +177,8 @@ def _participation(e: Experiment, clients: int | None) -> Control:
     share = None
     if isinstance(sampler, (Full, Poisson)):
         share = getattr(sampler, "q", 1.0)
+    elif isinstance(sampler, FractionSampler):
+        share = sampler.fraction
     elif isinstance(sampler, (Fixed, InTurn)) and eligible:
         share = min(1.0, (sampler.m if isinstance(sampler, Fixed) else sampler.size) / eligible)
     if share is None:

@@ -30,7 +30,8 @@ from .trial import USUAL
 
 WIDTH = 48   # characters; the fields of a part that needs more get chips of their own
 # Fields without which a part's name says too little, and whether the name is still needed beside them.
-ALWAYS_STATED = {"attack.liars": True, "attack.malicious_count": True, "sampler.q": True, "sampler.m": False}
+ALWAYS_STATED = {"attack.liars": True, "attack.malicious_count": True, "sampler.q": True, "sampler.m": False,
+                 "sampler.fraction": False}
 
 
 class Chip(NamedTuple):
