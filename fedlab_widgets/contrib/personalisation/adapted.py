@@ -155,5 +155,6 @@ def _like(values: Tensor, out: Tensor, place: Place) -> Tensor:
         values = values.flatten(1, -2).mean(1)  # the layer has other positions, as an encoder has
     shape = [1] * out.dim()
     shape[place.sample_axis], shape[place.feature_axis] = out.shape[place.sample_axis], place.width
-    # A model may fold positions or windows into the axis of samples.
-    return values.repeat_interleave(out.shape[place.sample_axis] // len(values), 0).view(shape)
+    # A model may fold positions or windows into the axis of samples. `len` would fix the batch size of an export.
+    repeats = out.shape[place.sample_axis] // values.shape[0]
+    return values[:, None].expand(-1, repeats, -1).reshape(shape)
