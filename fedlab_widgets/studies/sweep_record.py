@@ -87,7 +87,7 @@ class RunRecord(BaseModel):
 def _reported(run: Run) -> dict[str, Any]:
     """The metrics of `Run.reported`, and the costs of all rounds."""
     history = run.history
-    row = history.iloc[run.rows.index(run.reported) if run.reported else -1]
+    row = history.iloc[run.rows.index(run._reported_row) if run._reported_row else -1]
     values = {name: value for name, value in {**row, **final_values(run)}.items() if name not in APART}
     return values | {SELECTED: run.selected_round} if run.selected_round else values
 

@@ -47,6 +47,13 @@ def test_epsilon_has_the_terms_of_its_own_figure(tmp_path, method, has_caveat):
     assert bool(ours.note) == has_caveat == ("epsilon" not in plot.data)
 
 
+def test_the_reported_epsilon_is_that_of_the_history(tmp_path):
+    for i, changes in enumerate([{"local": fl.SGD().private(8)}, {"privatise": fl.LocalDP(epsilon=8)}]):
+        run = fl.run(QUICK.changed(**changes), tmp_path / str(i), progress=False)
+        assert run.reported["epsilon"] == run.history.epsilon.iloc[-1] == pytest.approx(8, abs=0.1)
+    assert fl.run(QUICK, tmp_path / "plain", progress=False).reported["epsilon"] is None
+
+
 def test_several_seeds_give_their_mean_and_standard_deviation(tmp_path):
     run = fl.run(QUICK, tmp_path / "run", seeds=3, workers=1, progress=False)
     losses = [each.history.loss.iloc[-1] for each in (run, *run.replicates)]

@@ -75,7 +75,7 @@ def made(run: StoredRun) -> list[str]:
 
 def seeds(run: StoredRun) -> str:
     """The reported primary metric over the seeds for which it is defined; "" for fewer than two."""
-    final = [value for r in (run, *run.replicates) if (value := r.reported.get(run.metric)) is not None]
+    final = [value for r in (run, *run.replicates) if (value := r._reported_row.get(run.metric)) is not None]
     if len(final) < 2:
         return ""
     mean = sum(final) / len(final)

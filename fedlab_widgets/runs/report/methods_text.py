@@ -205,7 +205,8 @@ def _guarded(run, start):
 
 def _results(runs, start):
     run = runs[0]._as_reported()
-    ends = [r.history.iloc[r.rows.index(r.reported)] for r in runs if r.reported.keys() & {start.metric, "unique"}]
+    ends = [r.history.iloc[r.rows.index(r._reported_row)] for r in runs
+            if r._reported_row.keys() & {start.metric, "unique"}]
     if not ends:
         return
     last, clients = ends[0], len(start.clients)
@@ -241,7 +242,7 @@ def _results(runs, start):
         level = "" if own or len(ends) > 1 or is_inexact else _level(last.accuracy, start.test_rows)
         yield (f"{when}, accuracy was {_over(ends, 'accuracy', metric)}{level}; the "
                f"majority-class baseline is {100 * run.majority:.1f}%.")
-    elif metric.name in run.reported and _known(last, "loss"):
+    elif metric.name in run._reported_row and _known(last, "loss"):
         yield f"{when}, {metric.label} was undefined."
     if _known(last, "plugged_in_accuracy"):
         yield ("These results are for the clients' emulator. With the tuned blocks plugged into the owner's full "

@@ -161,8 +161,8 @@ def curve(run: StoredRun, name: str) -> list[float]:
 
 def reported_value(run: StoredRun, name: str, values: Sequence[float]) -> float:
     """A curve's value in the round of `run.reported`. Costs cover all rounds, as selecting a model needed them all."""
-    if name not in TOTALS and (run.selected_round or name in run.reported):
-        return next((value for row, value in zip(run.rows, values, strict=False) if row is run.reported), math.nan)
+    if name not in TOTALS and (run.selected_round or name in run._reported_row):
+        return next((value for row, value in zip(run.rows, values, strict=False) if row is run._reported_row), math.nan)
     return last_of(values)
 
 

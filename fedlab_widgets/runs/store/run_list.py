@@ -122,7 +122,7 @@ class Listed:
         if self.record is None and (self.path / BEST).exists():
             with suppress(BadInput):
                 if (run := StoredRun(self.path)).selected_round:
-                    return replace(end, readings={k: v for k, v in run.reported.items() if v is not None})
+                    return replace(end, readings={k: v for k, v in run._reported_row.items() if v is not None})
         return end
 
     @property

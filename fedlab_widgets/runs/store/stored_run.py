@@ -190,10 +190,19 @@ class StoredRun:
 
     @cached_property
     def reported(self) -> dict[str, Any]:
-        """The entry of `rows` that summaries and tables report: of `selected_round`, or else of the last evaluation.
+        """The row of `history` that summaries and tables report: of `selected_round`, or else of the last evaluation.
 
         It is empty before the first evaluation. Example: `run.reported["accuracy"]`.
         """
+        row = self._reported_row
+        if not row or row.get("epsilon") is not None:
+            return row
+        epsilon = float(self.history.epsilon.iloc[self.rows.index(row)])  # that of DP-SGD is not in the events
+        return row if np.isnan(epsilon) else row | {"epsilon": epsilon}
+
+    @property
+    def _reported_row(self) -> dict[str, Any]:
+        """The same entry of `rows`."""
         events = (*self.events, evaluation_at_stop(self.events))
         last_round = max((event.round for event in events if isinstance(event, Evaluated)), default=None)
         return next((row for row in self.rows if row["round"] == (self.selected_round or last_round)), {})
@@ -356,7 +365,7 @@ class StoredRun:
         if not best:
             return SNAPSHOT
         if self.experiment.evaluate.keeps_best:
-            if (self.path / BEST).exists() or self.best_round or not self.reported:
+            if (self.path / BEST).exists() or self.best_round or not self._reported_row:
                 return BEST
             warnings.warn(
                 "best = True: the monitored metric was undefined in every evaluation, so the last model is "
