@@ -8,6 +8,7 @@ from functools import lru_cache
 from types import SimpleNamespace
 from typing import Any
 
+from ..compat.legacy import participation_of
 from ..core.errors import BadInput
 from ..core.spec.aliases import TABLE, exact_paths, field_called, fields_with_slots, may_be_alias, public_path, renamed
 from ..core.spec.part import Spec, paths_in
@@ -15,6 +16,7 @@ from ..core.spec.spec_text import non_default_fields
 from ..core.user_code.user_function import UserFunction
 from ..parts.local.base import Local
 from ..parts.schedule.clients_per_round import PER_ROUND, check_count
+from ..parts.schedule.samplers import Full
 from .changes import OPTIMISER
 from .experiment import Experiment, Unchecked
 from .paths import has_path, value_at
@@ -89,7 +91,16 @@ def sampler_for(e: Experiment, paths: Collection[Any]) -> dict[str, Any]:
         return {}
     if len(choices := [*keywords, *{SAMPLER} & {*paths}]) > 1:
         raise BadInput(f"{choices[0]} and {choices[1]} both choose how clients are sampled; give only one of them")
-    return {SAMPLER: sampler}
+    return {SAMPLER: {"part": sampler, **_present_value(e, keywords[0])}}
+
+
+def _present_value(e: Experiment, keyword: str) -> dict[str, Any]:
+    """The new sampler's field for as many clients as take part now, so that showing its control changes little."""
+    sampler, clients = value_at(e, SAMPLER), e.stated_clients
+    if not clients:
+        return {"fraction": 1.0} if sampler == Full() and keyword != PER_ROUND else {}
+    rate = participation_of(sampler, clients).rate
+    return {"m": max(1, round(rate * clients))} if keyword == PER_ROUND else {"fraction": rate}
 
 
 def refuse_overriding(given: Mapping[str, Any], paths: Iterable[str]) -> None:

@@ -433,8 +433,8 @@ class Run(StoredRun, MemberHints):
 
         Args:
             x: As in `predict`, like `client`, `group` and `best`.
-            y: The label of each sample, as in the training data; for regression, its target.
-            **objects: As in `model`.
+            y: The label of each sample, in their order and as in the training data; for regression, its target.
+            **objects: After a kernel restart, your own `net`, and the `task`, which defines the metrics.
 
         Returns:
             The task's metrics and the loss, under their names in `history`. Example:

@@ -242,6 +242,24 @@ def test_the_lab_shows_a_setting_under_any_name(tmp_path):
     lab.close()
 
 
+@pytest.mark.parametrize("keyword", ["clients_per_round", "fraction_fit"])
+@pytest.mark.parametrize("changes", [{}, {"clients_per_round": 3}, {"fraction_fit": 0.25}])
+def test_showing_a_control_keeps_the_participation(tmp_path, keyword, changes):
+    experiment = QUICK.changed(clients=20, **changes)
+    lab = fl.Lab(experiment, show=[keyword], out=tmp_path)
+    assert lab.experiment.participation(20) == experiment.participation(20)
+    lab.close()
+
+
+def test_the_lab_refuses_to_vary_a_number_beyond_its_range(tmp_path):
+    lab = fl.Lab(QUICK.changed(fraction_fit=0.5), out=tmp_path)
+    for name, values in (("fraction_fit", [0.5, 20]), ("lr", iter([-1, 0.1])), ("clients_per_round", [1, 2])):
+        with pytest.raises(fl.BadInput):
+            lab.vary(name, values)
+    assert not lab.sweeps
+    lab.close()
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "name, path, values",

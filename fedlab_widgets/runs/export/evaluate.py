@@ -40,13 +40,15 @@ def evaluate(model: FinalModel, world: World, x: Any, y: Any, group: Any) -> dic
                 continue
             loss = task.summed_loss(outputs, targets[rows.repeat(2) if twice else rows], data) / (1 + twice)
             scores.add(prediction[:size], targets[rows], float(loss), None if offsets is None else offsets[rows])
-    if samples != len(targets) or not samples:
+    if samples != len(targets):
         raise BadInput(f"y has {len(targets):,} values for {samples:,} samples; pass one for each sample")
     return scores.values() | {"loss": scores.loss / scores.samples}
 
 
 def _targets(y: Any, data: Data) -> Tensor:
     """The targets as the run's own are stored: class indices, or scaled values."""
+    if y is None or isinstance(y, str) or not np.size(y):
+        raise BadInput(f"y = {y!r:.40} must hold the target of each sample, as in frame['outcome']")
     if data.kind == "classification":
         return _class_indices(np.asarray(y).reshape(-1).tolist(), data.labels)
     if data.kind != "regression":
@@ -57,7 +59,7 @@ def _targets(y: Any, data: Data) -> Tensor:
     try:
         values = torch.tensor(np.asarray(y, dtype=np.float64)).reshape(len(y), *data.y.shape[1:])
     except (TypeError, ValueError, RuntimeError):
-        raise BadInput(f"y = {y!r:.60} must hold {data.y.shape[1:].numel()} number(s) for each sample") from None
+        raise BadInput(f"y must hold {data.y.shape[1:].numel()} number(s) for each sample, as in training") from None
     if not values.isfinite().all():
         raise BadInput("y has missing or infinite values; leave out these samples")
     if data.target_std:

@@ -205,13 +205,14 @@ class Lab(w.VBox):
             actions.press(self._state, "start")
 
     async def wait(self, timeout: float | None = None) -> Run | None:
-        """Wait for training to end, and return `run`. Raises its error, or TimeoutError after `timeout` seconds."""
+        """Await the end of training, and return `run`. Raises its error, or TimeoutError after `timeout` seconds."""
         return await self._clock.wait(timeout)
 
     def vary(self, control: str, values: Iterable[Any] | None = None, seeds: int | None = None) -> None:
         """Make a setting the horizontal axis of the plots, as its ↔ button does, and train in the background.
 
-        If it is the axis already, the current settings are added as a further curve. See `wait` and `sweeps`.
+        If it is the axis already, the current settings are added as a further curve. After `await lab.wait()`, see
+        `sweeps`.
 
         Args:
             control: Any number, named as in `changed`, such as "lr"; or "clients", "partition", "method",

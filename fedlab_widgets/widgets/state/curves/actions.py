@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from ....core.errors import BadInput
 from ....core.language import translate
 from ....core.types import Stop
 from ....core.user_code.user_objects import refreshed
-from ....experiments.experiment import Experiment
+from ....experiments.editing import edit
+from ....experiments.experiment import Experiment, Unchecked
 from .. import actions
 from ..lab_state import RUN_IN_PROGRESS, LabState
 from ..run_changes import data
@@ -27,6 +28,9 @@ REPEATS = 5  # seeds for two runs that are compared again
 def vary(state: LabState, control: str, values: Iterable[Any] | None = None, seeds: int | None = None) -> None:
     """Make a control the axis, or add a curve if it is the axis already. It trains however long that takes."""
     axis = _checked_axis(state, control)
+    if values is not None:
+        values = [*values] if isinstance(values, Iterator) else values
+        _check_range(state.settings.experiment, axis.with_values(values))
     with state.changing():
         shown = state.selected_curves
         if shown and shown.axis.title == axis.title:
@@ -139,6 +143,12 @@ def _checked_axis(state: LabState, control: str) -> Axis:
     actions.check_settings(state)
     with state.changing():
         return proposed_axis(state.settings, control)
+
+
+def _check_range(e: Experiment, axis: Axis) -> None:
+    """A number outside its field's range is an error. A value that only misfits other settings gets a note instead."""
+    for value in axis.values.values() if "." in axis.key else ():
+        edit(e, {axis.key: value}, Unchecked)
 
 
 def _add_figure(state: LabState, axis: Axis, seeds: Any, patience: float) -> None:

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from ....core.errors import BadInput
 from ....core.language import translate
-from ....experiments.path_aliases import our_path, rooted
+from ....experiments.path_aliases import SAMPLING, our_path, rooted
 from ....experiments.paths import value_at, within
 from ..settings.client_roles import client_count
 from ..settings.featured import featured
@@ -35,6 +35,8 @@ def proposed_axis(settings: Settings, name: str) -> Axis:
         key = keys.get(path, path)
     key = AXES.get(key, key)
     if key not in AXES and not (isinstance(key, str) and is_number(e, key)):
+        if isinstance(name, str) and rooted(name) in SAMPLING:
+            raise BadInput(f"control = {name!r} is not set in this experiment; set it, or vary 'participation', in %")
         raise unknown_setting(e, "control", name, [*AXES])
     path = shown[key].path if key in AXES else key
     if key == "seed":
