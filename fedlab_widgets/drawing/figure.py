@@ -92,7 +92,16 @@ class Figure(MemberHints):
         return self._save(Path(path), _inches(width), DOTS)
 
     def savefig(self, path: str | Path, dpi: float = DOTS, bbox_inches: str = "tight") -> Path:
-        """`save` with the arguments of Matplotlib. Figures are always cropped tightly."""
+        """Save the figure as `save` does, but with the arguments of Matplotlib.
+
+        Args:
+            path: As in `save`.
+            dpi: The resolution of a PNG.
+            bbox_inches: Only "tight", since a figure has no spare margins.
+
+        Returns:
+            The path. Example: `run.plot("loss").savefig("loss.png", dpi=150)`.
+        """
         if not isinstance(dpi, (int, float)) or not 10 <= dpi <= 1200:
             raise BadInput(f"dpi = {dpi!r:.40} must be a number from 10 to 1200")
         if bbox_inches != "tight":

@@ -200,7 +200,7 @@ class StoredRun:
         epsilon = float(self.history.epsilon.iloc[self.rows.index(row)])  # that of DP-SGD is not in the events
         return row if np.isnan(epsilon) else row | {"epsilon": epsilon}
 
-    @property
+    @cached_property
     def _reported_row(self) -> dict[str, Any]:
         """The same entry of `rows`."""
         events = (*self.events, evaluation_at_stop(self.events))
