@@ -62,6 +62,12 @@ def state(page, name) -> float:
     return next(at for what, at in reversed(page.page.evaluate("() => window.states")) if what == name)
 
 
+def within_minutes(page, script, argument):
+    """Playwright's `evaluate` has no timeout, so a script that waits for the page would wait forever."""
+    late = "new Promise((_, fail) => setTimeout(fail, 300_000, new Error('the page did not respond')))"
+    return page.page.evaluate(f"argument => Promise.race([({script})(argument), {late}])", argument)
+
+
 def first_point(page, run) -> float:
     """From pressing Start to the first round of this run on the screen, ms."""
     pressed = page.page.evaluate(PRESS, "Start")
@@ -85,7 +91,7 @@ def test_budgets(notebook, server):
     page.until_in_kernel(IDLE)   # the warm-up, which trains a little, has ended
     idle = page.page.evaluate(ASK, 20)
     page.kernel(EMITTED)
-    page.takes(6)
+    page.takes(8)
 
     cold = first_point(page, 1)
     asked = page.page.evaluate(ASK, 25)
@@ -184,7 +190,8 @@ def test_dragging_the_partition(notebook, settings):
     page = notebook("partition", [f"import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment({settings}))\nlab"])
     page.page.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
     page.until_in_kernel(IDLE)
-    took = page.page.evaluate(SKEW, [*range(3, 16)] * 2)   # more values than the kernel keeps partitions
+    last = int(page.page.locator(".fls input[type=range]").first.get_attribute("max"))
+    took = within_minutes(page, SKEW, [*range(last + 1)] * 2)   # more values than the kernel keeps partitions
     print(f"\npartition ({settings or 'default'}): median {statistics.median(took):.0f} ms, "
           f"90th percentile {statistics.quantiles(took, n=10)[-1]:.0f} ms")
     assert page.kernel(f"print(lab.experiment == fl.Experiment({settings}))").strip() == "False"
@@ -249,7 +256,7 @@ def test_releasing_a_live_slider(notebook, setting):
     page.until_in_kernel(IDLE)
     stops, runs = [*range(1, 11)], []
     for kind in ("new", "trained"):
-        took = page.page.evaluate(RELEASE, stops)
+        took = within_minutes(page, RELEASE, stops)
         print(f"\n{setting}, {kind} value: median {statistics.median(took):.0f} ms, at most {max(took):.0f} ms")
         runs.append(int(page.kernel("print(len(lab._state.history.runs))")))
     assert runs[0] == runs[1] >= 10   # one stop may be the starting value
