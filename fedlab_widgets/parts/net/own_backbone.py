@@ -7,14 +7,14 @@ from typing import Any, NamedTuple, Self
 
 import numpy as np
 import torch
-from pydantic import Field, model_validator
+from pydantic import Field
 from torch import Tensor, nn
 
 from ...core.data.model_io import Inputs, call
 from ...core.errors import BadInput
 from ...core.user_code.fingerprint import fingerprint
+from ...core.user_code.inner_object import InnerObject
 from ...core.user_code.module_copy import own_copy
-from ...core.user_code.user_objects import UserObject
 from ...readers.features.saved_backbone import pooled
 
 
@@ -55,18 +55,13 @@ class ModuleBackbone(NamedTuple):
         return pooled(outputs, inputs.get("attention_mask") if isinstance(inputs, Mapping) else None)
 
 
-class OwnBackbone(UserObject):
+class OwnBackbone(InnerObject):
     """Holds a `ModuleBackbone`. It lives inside `fl.Pretrained`, and appears in no menu."""
 
     slot = "net"
     name = "own_backbone"
 
     has_transform: bool = Field(False, description="whether it reads original images")
-
-    @model_validator(mode="before")
-    @classmethod
-    def _without_name(cls, fields: Any) -> Any:
-        return {k: v for k, v in fields.items() if k != "part"} if isinstance(fields, dict) else fields
 
     @classmethod
     def of(cls, module: nn.Module, transform: Any = None) -> Self:

@@ -7,7 +7,7 @@ import warnings
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, Self
 
-from pydantic import Field, model_validator
+from pydantic import Field
 from torch import nn
 
 from ...core.data.metrics import default_metrics, direction_of, named
@@ -16,7 +16,7 @@ from ...core.data.targets import IGNORE, SUPERVISED_KINDS
 from ...core.errors import BadInput
 from ...core.spec.spec_text import Call
 from ...core.user_code.fingerprint import code_fingerprint, fingerprint
-from ...core.user_code.user_objects import UserObject
+from ...core.user_code.inner_object import InnerObject
 from . import criteria
 
 RESERVED = {"round", "time", "trips", "seconds", "loss", "epsilon", "bytes_up", "bytes_down", "train_loss",
@@ -37,18 +37,13 @@ class Functions(NamedTuple):
         return f"{_name(self.loss)} with class weights" if is_weighted else _name(self.loss)
 
 
-class Objective(UserObject):
+class Objective(InnerObject):
     """Holds a task's `Functions`. It lives inside a task and appears in no menu."""
 
     slot = "task"
     name = "objective"
 
     selects_output: bool = Field(description="whether predictions need these objects too")
-
-    @model_validator(mode="before")
-    @classmethod
-    def _without_name(cls, fields: Any) -> Any:
-        return {k: v for k, v in fields.items() if k != "part"} if isinstance(fields, dict) else fields
 
     @classmethod
     def holding(cls, value: Any, /, **fields: Any) -> Self:
