@@ -50,9 +50,9 @@ def test_more_marks_a_way_out_and_a_scenario(lab):
 @pytest.mark.parametrize("key, name", [("method", "Method"), ("aggregate", "Aggregator"), ("fairness", "Fairness"),
                                        ("privatise", "Privacy"), ("attack", "Attack"), ("encode", "Compression")])
 def test_every_scenario_runs_from_its_button(lab, key, name):
-    lab.more()
     for value in lab.kernel(f"print(*lab.setup.featured[{key!r}][1:])").split():
         lab.kernel("lab.form.show(fl.Experiment())")
+        lab.more()   # it closes when training starts
         menu(lab, name).select_option(value)
         lab.page.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
         before = int(lab.data().get("run") or 0)
