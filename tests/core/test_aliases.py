@@ -251,6 +251,16 @@ def test_showing_a_control_keeps_the_participation(tmp_path, keyword, changes):
     lab.close()
 
 
+@pytest.mark.parametrize("sampler", [fl.FractionSampler, fl.PoissonSampler])
+def test_the_participation_control_keeps_a_sampler_that_has_a_share(tmp_path, sampler):
+    lab = fl.Lab(QUICK.changed(schedule__sampler=sampler(0.5)), out=tmp_path)
+    control = lab.control("participation")
+    assert control.value == 50
+    control.value = 75
+    assert lab.experiment.schedule.sampler == sampler(0.75)
+    lab.close()
+
+
 def test_the_lab_refuses_to_vary_a_number_beyond_its_range(tmp_path):
     lab = fl.Lab(QUICK.changed(fraction_fit=0.5), out=tmp_path)
     for name, values in (("fraction_fit", [0.5, 20]), ("lr", iter([-1, 0.1])), ("clients_per_round", [1, 2])):

@@ -14,7 +14,7 @@ import fedlab_widgets as fl
 ROOT = Path(fl.__file__).parent
 FOLDERS = {"parts", "contrib"}
 LEGACY_HOOKS = {ROOT / "compat" / "legacy.py", ROOT / "compat" / "legacy_stages.py"}   # they belong to the parts
-MOST_CHECKS, MOST_PROBES = 50, 75
+MOST_CHECKS, MOST_PROBES = 49, 74
 PART_VARIABLES = {*"task net partition schedule sampler distribute local personalise encode network attack privatise "
                    "aggregate server topology probe part mechanism codec rule of then inner".split()}
 

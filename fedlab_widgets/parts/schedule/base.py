@@ -22,6 +22,7 @@ class Sampler(LegacySampler):
 
     slot = "sampler"
     lead = "clients were selected by "
+    _share_field: ClassVar[str] = ""   # the field, if any, that holds the share of the clients per round
 
     @abstractmethod
     def draw(self, eligible: int, round: int, key: Tensor) -> Tensor:

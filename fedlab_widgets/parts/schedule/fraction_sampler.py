@@ -28,6 +28,7 @@ class FractionSampler(Sampler):
     """
 
     label = "Fixed fraction"
+    _share_field = "fraction"
 
     fraction: float = Field(
         0.1, gt=0, le=1, title="fraction per round", description="fraction of the clients sampled per round"

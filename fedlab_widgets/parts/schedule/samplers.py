@@ -73,6 +73,7 @@ class Poisson(Sampler):
     """
 
     label = "Poisson sampling"
+    _share_field = "q"
     certain = False
 
     q: float = Field(0.1, gt=0, le=1, description="probability that a client participates in a round")

@@ -16,8 +16,8 @@ from ....experiments.methods.identity import label_of_parts
 from ....experiments.paths import value_at, within
 from ....experiments.remedies import remedies
 from ....parts.partition.base import Partition
-from ....parts.schedule.fraction_sampler import FractionSampler
-from ....parts.schedule.samplers import Fixed, Full, InTurn, Poisson
+from ....parts.schedule.base import Sampler
+from ....parts.schedule.samplers import Fixed, Full, InTurn
 from ...kit import field_texts
 from ...kit.field_texts import page
 from ...kit.field_types import Scale, members, scale_of
@@ -166,7 +166,7 @@ def _percent(share: float | None) -> float | None:
     return None if share is None else float(f"{100 * share:.3g}")
 
 
-def sampling(e: Experiment, clients: int | None) -> tuple[Part | None, int | None]:
+def sampling(e: Experiment, clients: int | None) -> tuple[Sampler | None, int | None]:
     """The schedule's sampler, if it has one, and how many of the `clients` it chooses from."""
     eligible = e.participation(clients).eligible if clients else getattr(e.schedule, "clients", None)
     return getattr(e.schedule, "sampler", None), len(eligible or ()) or clients
@@ -175,10 +175,10 @@ def sampling(e: Experiment, clients: int | None) -> tuple[Part | None, int | Non
 def _participation(e: Experiment, clients: int | None) -> Control:
     sampler, eligible = sampling(e, clients)
     share = None
-    if isinstance(sampler, (Full, Poisson)):
-        share = getattr(sampler, "q", 1.0)
-    elif isinstance(sampler, FractionSampler):
-        share = sampler.fraction
+    if isinstance(sampler, Full):
+        share = 1.0
+    elif sampler and sampler._share_field:
+        share = getattr(sampler, sampler._share_field)
     elif isinstance(sampler, (Fixed, InTurn)) and eligible:
         share = min(1.0, (sampler.m if isinstance(sampler, Fixed) else sampler.size) / eligible)
     if share is None:

@@ -18,7 +18,6 @@ from ....experiments.remedies import remedies, taken_out
 from ....experiments.shared_numbers import chosen_part, kept_numbers
 from ....parts.encode.secure_sum import SecureSum
 from ....parts.local.base import Local
-from ....parts.schedule.fraction_sampler import FractionSampler
 from ....parts.schedule.samplers import Fixed, InTurn, Poisson
 from ...kit.field_types import begun
 from . import client_roles
@@ -203,10 +202,8 @@ def _sampler(e: Experiment, share: float, clients: int | None) -> Any:
     sampler, eligible = sampling(e, clients)
     if share == 1:
         return "full"
-    if isinstance(sampler, Poisson):
-        return sampler.model_copy(update={"q": share})
-    if isinstance(sampler, FractionSampler):
-        return sampler.model_copy(update={"fraction": share})
+    if sampler and sampler._share_field:
+        return sampler.model_copy(update={sampler._share_field: share})
     if not eligible or e.privatise is not None and e.privatise.central and not isinstance(sampler, (Fixed, InTurn)):
         return Poisson(q=share)
     size = max(1, round(share * eligible))
