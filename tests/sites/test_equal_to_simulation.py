@@ -27,6 +27,7 @@ OTHERS = [*({"method": getattr(fl, name)()} for name in METHODS),
           *({path: name} for path, names in PLAIN.items() for name in names),
           *({"aggregate": {"part": name, "f": f}} for name, f in TOLERATED.items()),
           *({"method": "scaffold", "schedule.sampler": sampler} for sampler in (fl.Fixed(m=2), fl.InTurn(size=1))),
+          {"schedule.sampler": fl.FractionSampler(0.7)},
           {"schedule.sampler": fl.BySize(m=2)}, {"precision": "float64", "seed": 7}, {"precision": "bf16-mixed"},
           {"local": fl.SGD(momentum=0.9, keep_momentum=True, epochs=3, stragglers=0.5, schedule="cosine")},
           {"local.correct": fl.ControlVariate(weighted=True)}]
