@@ -16,7 +16,8 @@ from ..core.spec.spec_text import non_default_fields
 from ..core.user_code.user_function import UserFunction
 from ..parts.local.base import Local
 from ..parts.schedule.clients_per_round import PER_ROUND, check_count
-from ..parts.schedule.samplers import Full
+from ..parts.schedule.fraction_sampler import FractionSampler
+from ..parts.schedule.samplers import Fixed, Full
 from .changes import OPTIMISER
 from .experiment import Experiment, Unchecked
 from .paths import has_path, value_at
@@ -91,16 +92,27 @@ def sampler_for(e: Experiment, paths: Collection[Any]) -> dict[str, Any]:
         return {}
     if len(choices := [*keywords, *{SAMPLER} & {*paths}]) > 1:
         raise BadInput(f"{choices[0]} and {choices[1]} both choose how clients are sampled; give only one of them")
-    return {SAMPLER: {"part": sampler, **_present_value(e, keywords[0])}}
+    return {SAMPLER: sampler}
 
 
-def _present_value(e: Experiment, keyword: str) -> dict[str, Any]:
-    """The new sampler's field for as many clients as take part now, so that showing its control changes little."""
-    sampler, clients = value_at(e, SAMPLER), e.stated_clients
-    if not clients:
-        return {"fraction": 1.0} if sampler == Full() and keyword != PER_ROUND else {}
-    rate = participation_of(sampler, clients).rate
-    return {"m": max(1, round(rate * clients))} if keyword == PER_ROUND else {"fraction": rate}
+def equal_sampler_for(e: Experiment, paths: Collection[Any]) -> dict[str, Any]:
+    """Like `sampler_for`, for showing a setting. Raises BadInput if other clients would then take part."""
+    if not sampler_for(e, paths):
+        return {}
+    keyword = PER_ROUND if PER_ROUND in paths else "fraction_fit"
+    sampler = value_at(e, SAMPLER)
+    if e.stated_clients:
+        eligible = len(e.participation(e.stated_clients).eligible)
+        count = max(1, round(participation_of(sampler, eligible).rate * eligible))
+        other = Fixed(m=count) if keyword == PER_ROUND else FractionSampler(fraction=count / eligible)
+        if other._among(eligible) == sampler._among(eligible):
+            return {SAMPLER: other}
+    elif sampler == Full() and keyword != PER_ROUND:
+        return {SAMPLER: FractionSampler(fraction=1)}
+    raise BadInput(
+        f"{keyword} is no setting of {sampler!r}, which samples the clients; show 'participation' instead, or choose "
+        f"a value first, with experiment.changed({keyword}=...)"
+    )
 
 
 def refuse_overriding(given: Mapping[str, Any], paths: Iterable[str]) -> None:

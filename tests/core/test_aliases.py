@@ -243,12 +243,34 @@ def test_the_lab_shows_a_setting_under_any_name(tmp_path):
 
 
 @pytest.mark.parametrize("keyword", ["clients_per_round", "fraction_fit"])
-@pytest.mark.parametrize("changes", [{}, {"clients_per_round": 3}, {"fraction_fit": 0.25}])
+@pytest.mark.parametrize(
+    "changes",
+    [{}, {"clients_per_round": 3}, {"fraction_fit": 0.28}, {"clients_per_round": 3, "schedule__unseen": 0.5}],
+)
 def test_showing_a_control_keeps_the_participation(tmp_path, keyword, changes):
     experiment = QUICK.changed(clients=20, **changes)
     lab = fl.Lab(experiment, show=[keyword], out=tmp_path)
     assert lab.experiment.participation(20) == experiment.participation(20)
     lab.close()
+
+
+@pytest.mark.parametrize("keyword", ["clients_per_round", "fraction_fit"])
+@pytest.mark.parametrize("sampler", [fl.PoissonSampler(0.5), fl.InTurn(size=2)])
+def test_showing_a_control_never_replaces_another_way_of_sampling(tmp_path, keyword, sampler):
+    with pytest.raises(fl.BadInput):
+        fl.Lab(QUICK.changed(schedule__sampler=sampler), show=[keyword], out=tmp_path)
+
+
+def test_a_fraction_is_reported_in_whole_clients(tmp_path):
+    experiment = QUICK.changed(clients=6, fraction_fit=0.4, rounds=1)
+    lab = fl.Lab(experiment, out=tmp_path)
+    control = lab.control("participation")
+    assert control.value == 33.3
+    control.value = 83.3
+    assert lab.experiment.participation(6).sampled == 5
+    lab.close()
+    run = fl.run(experiment, tmp_path / "run", progress=False)
+    assert fl.UniformSampler(2).phrase() in run.methods_text()
 
 
 @pytest.mark.parametrize("sampler", [fl.FractionSampler, fl.PoissonSampler])

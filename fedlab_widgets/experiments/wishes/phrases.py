@@ -8,7 +8,7 @@ from typing import Any
 
 from ...core.errors import BadInput
 from ...core.spec.part import catalogue
-from ...parts.encode.quantise import Quantise
+from ...parts.encode.quantise import levels_for
 from .client_ids import checked_ids, choose_clients, merge_ids
 from .comparisons import has_attack, read_baseline
 from .field_labels import merge_labels, read_labels
@@ -376,7 +376,7 @@ def bits(s: Settings, m: Match) -> None:
             s.asked.pop("encode", None)
         part("encode", name)(s, m)
     else:
-        part("encode", "quantise", **Quantise._by_field((), {"bits": int(count)}))(s, m)
+        part("encode", "quantise", levels=levels_for(int(count)))(s, m)
 
 
 def compress(s: Settings, m: Match) -> None:

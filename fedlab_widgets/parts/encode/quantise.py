@@ -11,6 +11,13 @@ from .base import Encode
 from .bit_packing import bytes_for, packed, unpacked
 
 
+def levels_for(bits: int, name: str = "bits") -> int:
+    """The most levels that fit beside the sign. `name` is the argument's, for the error."""
+    if type(bits) is not int or not 2 <= bits <= 16:
+        raise BadInput(f"{name} = {bits!r:.40} must be an integer from 2 to 16; for one bit, use fl.Sign()")
+    return 2 ** (bits - 1) - 1
+
+
 @part
 class Quantise(Encode):
     """Quantise stochastically and without bias to a few levels per bucket (QSGD).
@@ -37,12 +44,8 @@ class Quantise(Encode):
 
     @classmethod
     def _by_field(cls, positional, keywords):
-        """`bits` gives the most levels that fit beside the sign."""
         for name in keywords.keys() & {"bits", "num_bits"} - cls.model_fields.keys():
-            bits = keywords[name]
-            if type(bits) is not int or not 2 <= bits <= 16:
-                raise BadInput(f"{name} = {bits!r:.40} must be an integer from 2 to 16; for one bit, use fl.Sign()")
-            keywords = renamed(keywords | {name: 2 ** (bits - 1) - 1}, {name: "levels"})
+            keywords = renamed(keywords | {name: levels_for(keywords[name], name)}, {name: "levels"})
         return super()._by_field(positional, keywords)
 
     @property

@@ -45,9 +45,9 @@ class Sampler(LegacySampler):
         """What a built-in sampler's `select` returns for eligible clients of these sizes."""
         return self.draw(len(sizes), round, key)
 
-    def _asks_for_more_than(self, clients: int) -> bool:
-        """Whether it takes all of so few clients, although its `phrase` names a larger number."""
-        return False
+    def _among(self, clients: int) -> Sampler:
+        """The simplest sampler that selects the same of so many clients: 10 of 5 are all, and 25% of 10 are two."""
+        return self
 
     def participation(self, clients: int) -> Participation:
         """Declare the sampling rate among `clients` eligible clients: `Participation(range(clients), rate, ...)`."""

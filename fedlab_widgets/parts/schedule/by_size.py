@@ -16,6 +16,7 @@ from ...core.user_code.user_objects import user_defines
 from ...core.world import World
 from .base import Sampler
 from .participation import Participation
+from .samplers import Full
 
 
 @part
@@ -66,8 +67,8 @@ class BySize(Sampler):
         if user_defines(self, "draw") and not user_defines(self, "select"):
             yield f"a run does not call {type(self).__name__}.draw, which lacks the clients' sizes; override select"
 
-    def _asks_for_more_than(self, clients: int) -> bool:
-        return self.m > clients
+    def _among(self, clients: int) -> Sampler:
+        return Full() if self.m > clients else self
 
     def phrase(self) -> str:
         return f"{self.m:,} clients, sampled without replacement in proportion to their sizes, participated"

@@ -34,8 +34,9 @@ class FractionSampler(Sampler):
         0.1, gt=0, le=1, title="fraction per round", description="fraction of the clients sampled per round"
     )
 
-    def _among(self, clients: int) -> Fixed:
-        return Fixed.model_construct(m=max(1, math.floor(self.fraction * clients + ROUNDING)))
+    def _among(self, clients: int) -> Sampler:
+        count = max(1, math.floor(self.fraction * clients + ROUNDING))
+        return Fixed.model_construct(m=count)._among(clients)
 
     def draw(self, eligible: int, round: int, key: Tensor) -> Tensor:
         return self._among(eligible).draw(eligible, round, key)
@@ -44,4 +45,6 @@ class FractionSampler(Sampler):
         return self._among(clients).participation(clients)
 
     def phrase(self) -> str:
-        return f"a fraction {self.fraction:g} of the clients, sampled without replacement, participated"
+        return (
+            f"a fraction {self.fraction:g} of the clients, rounded down and sampled without replacement, participated"
+        )

@@ -53,10 +53,12 @@ class Fixed(Sampler):
         sampling = Everyone() if self.m >= clients else FixedSampling(self.m, clients)
         return Participation(range(clients), min(self.m, clients) / clients, sampling, exact=True)
 
-    def _asks_for_more_than(self, clients: int) -> bool:
-        return self.m > clients
+    def _among(self, clients: int) -> Sampler:
+        return Full() if self.m >= clients else self
 
     def phrase(self):
+        if self.m == 1:
+            return "one client, sampled at random, participated"
         return f"{self.m:,} clients, sampled without replacement, participated"
 
 

@@ -335,10 +335,9 @@ def _clients(run, start) -> int | None:
 
 
 def _as_it_samples(schedule, clients):
-    """A sampler that asks for more clients than there are takes them all."""
+    """The schedule with what its sampler amounts to among these clients."""
     sampler = dict(schedule).get("sampler")
-    takes_all = sampler and clients and sampler._asks_for_more_than(clients)
-    return schedule.model_copy(update={"sampler": Full()}) if takes_all else schedule
+    return schedule.model_copy(update={"sampler": sampler._among(clients)}) if sampler and clients else schedule
 
 
 def _left_out(schedule, clients) -> str:

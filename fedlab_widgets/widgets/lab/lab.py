@@ -16,7 +16,7 @@ from ...core.language import speaking, translate
 from ...core.threads import aside
 from ...engine.execution.executors import Executor
 from ...experiments.experiment import Experiment
-from ...experiments.path_aliases import our_path, rooted, sampler_for
+from ...experiments.path_aliases import equal_sampler_for, our_path, rooted
 from ...runs.preparation import check_executor
 from ...runs.run import Run
 from ..form.form import Form
@@ -143,7 +143,7 @@ class Lab(w.VBox):
         show, views = [show] if isinstance(show, str) else show, checked_views(views)
         if show:
             shown = experiment or Experiment()
-            if sampler := sampler_for(shown, [*map(rooted, show)]):
+            if sampler := equal_sampler_for(shown, [*map(rooted, show)]):
                 experiment = shown.changed(**sampler)
             show = [our_path(rooted(path), [shown]) for path in show]
         old = open_labs.predecessor(name)

@@ -15,6 +15,7 @@ from ....experiments.experiment import Experiment, Unchecked
 from .. import actions
 from ..lab_state import RUN_IN_PROGRESS, LabState
 from ..run_changes import data
+from ..settings.main_controls import CONTROLS
 from .axis import Axis
 from .curve_sweep import CurveSweep
 from .proposals import proposed_axis
@@ -147,7 +148,7 @@ def _checked_axis(state: LabState, control: str) -> Axis:
 
 def _check_range(e: Experiment, axis: Axis) -> None:
     """A number outside its field's range is an error. A value that only misfits other settings gets a note instead."""
-    for value in axis.values.values() if "." in axis.key else ():
+    for value in () if axis.key in CONTROLS else axis.values.values():
         edit(e, {axis.key: value}, Unchecked)
 
 

@@ -174,6 +174,8 @@ def sampling(e: Experiment, clients: int | None) -> tuple[Sampler | None, int | 
 
 def _participation(e: Experiment, clients: int | None) -> Control:
     sampler, eligible = sampling(e, clients)
+    if sampler and eligible:
+        sampler = sampler._among(eligible)
     share = None
     if isinstance(sampler, Full):
         share = 1.0

@@ -6,6 +6,7 @@ import math
 from collections.abc import Mapping
 from typing import Any, cast
 
+from ....compat.legacy import participation_of
 from ....core.spec.auto import AUTO
 from ....core.spec.part import Part
 from ....core.spec.sharing import in_setting, setting_of
@@ -203,6 +204,8 @@ def _sampler(e: Experiment, share: float, clients: int | None) -> Any:
     if share == 1:
         return "full"
     if sampler and sampler._share_field:
+        if eligible and participation_of(sampler, eligible).exact:
+            share = max(1, round(share * eligible)) / eligible  # rounded down, 33.3% of six clients would be one
         return sampler.model_copy(update={sampler._share_field: share})
     if not eligible or e.privatise is not None and e.privatise.central and not isinstance(sampler, (Fixed, InTurn)):
         return Poisson(q=share)
