@@ -144,6 +144,6 @@ def _central_noise_problems(e: Experiment) -> Iterator[Problem]:
         yield Problem(
             f"privatise = {e.privatise.name} cannot account for schedule = {e.schedule.name}: its "
             "sampling distribution is unknown",
-            "choose the sampler poisson, fixed or full",
+            "choose PoissonSampler, UniformSampler or AllClients",
             "privatise schedule",
         )

@@ -110,8 +110,8 @@ def equal_sampler_for(e: Experiment, paths: Collection[Any]) -> dict[str, Any]:
     elif sampler == Full() and keyword != PER_ROUND:
         return {SAMPLER: FractionSampler(fraction=1)}
     raise BadInput(
-        f"{keyword} is no setting of {sampler!r}, which samples the clients; show 'participation' instead, or choose "
-        f"a value first, with experiment.changed({keyword}=...)"
+        f"{keyword} is not a valid setting of the sampler {sampler!r}; show 'participation' instead, or replace the "
+        f"sampler with experiment.changed({keyword}=...), which also changes the accounting of central DP"
     )
 
 

@@ -72,7 +72,7 @@ def _sum_problems(e: Experiment) -> Iterator[Problem]:
         yield refusal("all clients to start from one global model", "remove local layers", "distribute net")
     if not e.schedule.in_step or e.participation(1000).weights is not None:
         need = "synchronous rounds in which the sampler does not reweight clients"
-        yield refusal(need, "use fl.Synchronous() with the sampler full, fixed or poisson", "schedule")
+        yield refusal(need, "use fl.Synchronous() with AllClients, UniformSampler or PoissonSampler", "schedule")
     if e.attack is not None:
         yield refusal("honest clients, since a malicious one can leave out its share", "", "attack")
     for release in releases_of(e):

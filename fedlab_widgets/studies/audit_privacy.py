@@ -14,6 +14,7 @@ from torch import Tensor
 
 from ..core.errors import BadInput
 from ..core.random.rng import seeded
+from ..core.spec.message_names import with_public_names
 from ..core.threads import one_thread
 from ..core.types import VALUES
 from ..core.world import seed_of
@@ -111,7 +112,7 @@ def audit_privacy(experiment: Experiment) -> PrivacyAudit:
     """
     plan, _ = ready(e := cut(experiment), None, "cpu")
     for problem in _incompatibilities(plan):
-        raise BadInput(problem)
+        raise BadInput(with_public_names(problem))
     claim = stated = PrivacyRecord(e).of_training()
     scores: Scores = central_scores if e.privatise is None or e.privatise.central else local_scores
     if e.local.protected_unit:

@@ -9,6 +9,7 @@ from numbers import Real
 from typing import Any
 
 from ..core.errors import BadInput
+from ..core.spec.aliases import public_name
 from ..core.spec.auto import as_written
 from ..core.spec.part import Part
 from ..core.text import listed
@@ -83,12 +84,12 @@ def _mechanism(e: Experiment) -> tuple[str, Part, Part | None]:
     for at, part in paths_of(e):
         # Secure aggregation and private evaluation add no noise to the model.
         if part.protected_unit not in ("", "update") and at.partition(".")[0] not in (varied, "evaluate"):
-            raise BadInput(f"{at} = {part.name} has an epsilon of its own, and the trade-off varies only that of "
-                           f"{varied}; remove the part or its epsilon")
+            raise BadInput(f"{at} = {public_name(type(part))} has an epsilon of its own, and the trade-off varies only "
+                           f"that of {varied}; remove the part or its epsilon")
     if e.privatise is not None:
         if "epsilon" not in dict(e.privatise):
-            raise BadInput(f"privatise = {e.privatise.name} has no target epsilon to vary; use a mechanism that has "
-                           "one, such as fl.CentralDP()")
+            raise BadInput(f"privatise = {public_name(type(e.privatise))} has no target epsilon to vary; use a "
+                           "mechanism that has one, such as fl.CentralDP()")
         return "privatise", e.privatise, None
 
     fix = f"set {path}=fl.PrivateSGD(...), or choose a mechanism under privatise"

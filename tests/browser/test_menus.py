@@ -23,7 +23,7 @@ def test_menus_have_groups_and_say_what_cannot_be_chosen(cell):
     options = {option["text"]: option for option in menu.evaluate(OPTIONS)}
     assert not options["Mean"]["off"] and options["Mean"]["group"] != options["Krum (not with Central DP)"]["group"]
     krum = options["Krum (not with Central DP)"]
-    assert krum["off"] and "robust" in krum["group"] and "privatise = gaussian cannot" in krum["why"]
+    assert krum["off"] and "robust" in krum["group"] and "privatise = CentralDP cannot" in krum["why"]
     assert menu.evaluate("s => s.selectedOptions[0].textContent") == "Mean"
 
     menu.focus()

@@ -11,7 +11,8 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES, TABLE, main_field, public_field
+from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES, TABLE, main_field, public_field, public_name
+from fedlab_widgets.core.spec.part import lookup
 from fedlab_widgets.experiments.paths import value_at
 
 from ..api.constructor_stubs import aliases_of, american
@@ -168,6 +169,23 @@ def test_a_fraction_of_the_clients_follows_their_number(fraction, clients, count
     assert sampler.participation(clients) == fl.Fixed(m=count).participation(clients)
 
 
+@pytest.mark.parametrize(
+    "changes, cls",
+    [
+        ({"privatise": fl.CentralDP(), "aggregate": fl.Median()}, fl.CentralDP),
+        ({"privatise": fl.CentralDP(), "schedule": fl.BufferedAsync(size=2)}, fl.BufferedAsync),
+        ({"encode": fl.SecureAggregation(), "aggregate": fl.Median()}, fl.SecureAggregation),
+        ({"encode": fl.TopK(), "method": fl.FedNova()}, fl.Uncompressed),
+    ],
+)
+def test_a_refusal_calls_a_part_by_a_name_that_selects_it(changes, cls):
+    with pytest.raises(fl.BadInput) as refusal:
+        fl.run(QUICK.changed(**changes), progress=False)
+    words = re.findall(r"\w+", str(refusal.value))
+    assert public_name(cls) in words
+    assert lookup(cls.slot, public_name(cls)) is cls
+
+
 def test_a_seed_for_the_run_is_the_experiments(tmp_path):
     assert fl.run(QUICK, tmp_path / "run", seed=7, progress=False).experiment == QUICK.changed(seed=7)
 
@@ -271,6 +289,14 @@ def test_a_fraction_is_reported_in_whole_clients(tmp_path):
     lab.close()
     run = fl.run(experiment, tmp_path / "run", progress=False)
     assert fl.UniformSampler(2).phrase() in run.methods_text()
+
+
+@pytest.mark.parametrize("changes", [{"fraction_fit": 0.5}, {"clients_per_round": 2}])
+def test_the_participation_control_counts_the_clients_of_a_column(tmp_path, changes):
+    task = fl.from_frame(FRAME.assign(site=[*"pqrst"] * 8), "out", client="site")
+    lab = fl.Lab(fl.Experiment(task=task, **changes), out=tmp_path)
+    assert lab.control("participation").value == 40
+    lab.close()
 
 
 @pytest.mark.parametrize("sampler", [fl.FractionSampler, fl.PoissonSampler])

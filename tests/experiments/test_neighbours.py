@@ -29,9 +29,9 @@ def private(**fields):
     (lambda: fl.Experiment(local=fl.Adam(correct=(fl.ControlVariate(),)), aggregate=UNIFORM),
      ["local = adam", "ControlVariate", "to 'sgd'"]),
     (lambda: fl.Experiment(local=fl.SGD(correct=(fl.Proximal(), fl.Proximal(mu=1)))), ["local.correct", "twice"]),
-    (private(aggregate=UNIFORM), ["privatise = gaussian", "aggregate.denominator"]),
-    (private(aggregate=fl.Mean(denominator="expected")), ["privatise = gaussian", "aggregate.weights"]),
-    (private(aggregate=fl.Median()), ["privatise = gaussian", "aggregate = median", "DP-SGD"]),
+    (private(aggregate=UNIFORM), ["privatise = CentralDP", "aggregate.denominator"]),
+    (private(aggregate=fl.Mean(denominator="expected")), ["privatise = CentralDP", "aggregate.weights"]),
+    (private(aggregate=fl.Median()), ["privatise = CentralDP", "aggregate = median", "DP-SGD"]),
 ])
 def test_misfits_are_named_with_the_way_out(refused, make, words):
     refused(make, *words)

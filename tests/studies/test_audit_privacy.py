@@ -73,8 +73,8 @@ def test_an_audit_knows_when_it_is_too_weak(private):
 
 
 @pytest.mark.parametrize(("change", "words"), [
-    ({"local": fl.PrivateSGD()}, ("local = private_sgd", "privatise = gaussian")),
-    ({"privatise": None, "evaluate.readings": fl.Decomposition(epsilon=1.0)}, ("epsilon", "tables", "'gaussian'")),
+    ({"local": fl.PrivateSGD()}, ("local = private_sgd", "privatise = CentralDP")),
+    ({"privatise": None, "evaluate.readings": fl.Decomposition(epsilon=1.0)}, ("epsilon", "tables", "'CentralDP'")),
 ], ids=lambda value: next(iter(value)) if isinstance(value, dict) else "")
 def test_what_canaries_say_nothing_of_is_refused(private, refused, change, words):
     refused(lambda: fl.audit_privacy(private.changed(**change)), *words)

@@ -89,7 +89,7 @@ class PcbMerging(Aggregate):
         if coming > MANY:
             yield (f"aggregate: {self.name} uses fewer parameters of each client as more clients participate, and "
                    f"{coming:,.0f} participate per round. On digits it learned faster than the mean with 10 clients, "
-                   "but not with 70. Sample fewer clients, for example with schedule.sampler = fixed")
+                   "but not with 70. Sample fewer clients, for example with clients_per_round")
 
     def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
         """Plot the fractions of parameters with no, one or several contributing clients."""

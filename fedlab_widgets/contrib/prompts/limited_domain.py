@@ -61,7 +61,7 @@ class LimitedDomain(Privatise):
     def ledger(self, sampling: Any, clients: int, rounds: int) -> Any:
         if not (isinstance(sampling, Everyone) or isinstance(sampling, PoissonSampling) and sampling.cap is None):
             raise BadInput("privatise = limited_domain cannot account for this schedule.sampler, where one client may "
-                           "take the place of another; choose 'poisson' without a cap, or 'full'")
+                           "take the place of another; choose PoissonSampler without a cap, or AllClients")
         q = getattr(sampling, "q", 1.0)
 
         def with_noise(scale: float) -> VoteLedger:

@@ -53,7 +53,7 @@ class SeededProjection(Encode):
         """Warn if the coefficients are no smaller than the update."""
         if self.count >= plan.space.width:
             yield (f"encode = seeded_projection sends {self.count} values for an update of {plan.space.width}; "
-                   "encode = update would be smaller, and exact")
+                   "encode = Uncompressed would be smaller, and exact")
 
     def wire(self, space, dtype):
         return {"seed": (1, torch.int64), "budgets": (len(_sizes(space)), torch.int32),

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import Any, Self
 
 from ..errors import BadInput
+from .message_names import with_public_names
 
 
 class Problem(str):
@@ -33,8 +34,9 @@ class Problem(str):
 
     def __new__(cls, text: str, fix: str = "", paths: str | Iterable[str] = (),
                 changes: Iterable[Mapping[str, Any]] = ()) -> Self:
+        text, fix = with_public_names(str(text)), fix and with_public_names(fix)
         self = super().__new__(cls, f"{text}; {fix}" if fix else text)
-        self.text, self.fix = str(text), fix
+        self.text, self.fix = text, fix
         self.paths = tuple(paths.split() if isinstance(paths, str) else paths)
         self.changes = tuple(map(dict, changes))
         return self

@@ -35,7 +35,7 @@ class AveragingError(Probe):
         elif not sends_updates(local := plan.experiment.local):
             yield f"{nothing}: local = {local.name} sends no updates; set local to 'adam_w'"
         elif plan.experiment.encode.sums:
-            yield f"{nothing}: secure aggregation hides individual updates; set encode to 'update'"
+            yield f"{nothing}: secure aggregation hides individual updates; set encode to 'Uncompressed'"
 
     def learn(self, plan: Any, seen: Seen) -> Memory:
         weights = plan.experiment.aggregate.weigh(seen.cohort.sizes) * seen.cohort.weights

@@ -53,7 +53,7 @@ class FLTrust(Aggregate):
         elif plan.participation.rate < 1:
             yield Problem(f"aggregate: fltrust needs client trusted = {self.trusted} in every round, but its "
                           f"participation rate is {plan.participation.rate:.2g}",
-                          "set schedule.sampler to full and schedule.dropout to 0", "schedule.sampler")
+                          "set schedule.sampler to 'AllClients' and schedule.dropout to 0", "schedule.sampler")
         if self.trusted in plan.liars.tolist():
             yield Problem(f"aggregate: fltrust trusts client {self.trusted}, which is malicious",
                           "set trusted to an honest client, or list the malicious clients by ID in attack.malicious")

@@ -120,7 +120,7 @@ class MethodServer:
         self._chosen = self._valid(ids, "server.clients")
         if outside := {*self._chosen} - {*self._round.cohort.ids.tolist()}:
             raise BadInput(f"server.clients contains client {min(outside)}, which the schedule has not sampled in this "
-                           "round; choose among server.clients, or sample all clients with schedule.sampler='full'")
+                           "round; choose among server.clients, or use schedule.sampler=fl.AllClients()")
 
     def send(self, /, to: int | Iterable[int] | None = None, **values: Any) -> None:
         """In `before`: send copies of values, which clients find in `client.received` when they train.

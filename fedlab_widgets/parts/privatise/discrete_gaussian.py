@@ -86,7 +86,7 @@ class DiscreteGaussian(Privatise):
             assert self.epsilon is not None   # one of the two is given
             return with_noise(least_noise(with_noise, self.epsilon, rounds))
         except ValueError as error:
-            raise BadInput(f"privatise = discrete_gaussian: {error}") from None
+            raise BadInput(f"privatise = DistributedDP: {error}") from None
 
     @property
     def noise_added_by(self) -> str:

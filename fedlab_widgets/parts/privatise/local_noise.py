@@ -64,7 +64,7 @@ class LocalNoise(Privatise):
                 z = local_multiplier_for(self.mechanism, self.epsilon, delta, rounds)
             return LocalLedger(self.mechanism, z, delta)
         except ValueError as error:
-            raise BadInput(f"privatise = local_noise: {error}") from None
+            raise BadInput(f"privatise = LocalDP: {error}") from None
 
     def notes(self, ledger, clients, width, expected):
         yield PrivacyNote(

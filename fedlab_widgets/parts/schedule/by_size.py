@@ -57,7 +57,7 @@ class BySize(Sampler):
     def misfits(self, e: Any) -> Iterator[str]:
         if getattr(e.schedule, "sampler", None) != self:
             yield Problem(f"schedule = {e.schedule.name} cannot sample by size",
-                          "use by_size as the sampler of lockstep", "schedule")
+                          "use by_size as the sampler of Synchronous", "schedule")
         if getattr(e.aggregate, "denominator", "") == "expected" and not e.aggregate.equal_weights:
             yield Problem("schedule.sampler = by_size favours large clients, which aggregate.denominator = 'expected' "
                           "does not allow for", "set aggregate.weights to 'uniform'",

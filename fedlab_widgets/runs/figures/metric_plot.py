@@ -21,12 +21,13 @@ from ..report.run_metrics import Metric, describe, guarantee
 from ..store.stored_run import StoredRun
 from .over_rounds import AXES, epsilon_title, positions
 
-# Elsewhere these names stand for totals, but the history has the value of each round.
+# Elsewhere these names stand for the totals of a run.
 TITLES = {
     "bytes_up": "Upload per round (bytes)",
     "bytes_down": "Download per round (bytes)",
     "seconds": "Training time per round (s)",
     "simulated": "Simulated time per round (s)",
+    "trips": "Client updates so far",
 }
 SHARED_AXES = {"train_loss": "loss", "bytes_down": "bytes_up"}  # besides these, percentages share an axis
 

@@ -59,9 +59,8 @@ def client_epsilons(run) -> pd.DataFrame:
     e, table = run.experiment, run.clients
     per_sample = isinstance(local := e.local.optimiser_in_force, PrivateSGD)
     if not (per_sample or isinstance(e.privatise, LocalNoise)):
-        raise BadInput(f"{run.path} has no per-client privacy accounting: it has local = {e.local.name} and privatise "
-                       f"= {e.privatise.name if e.privatise else 'none'}; run it with local=fl.PrivateSGD() or "
-                       "privatise=fl.LocalDP()")
+        raise BadInput(f"{run.path} has no per-client privacy accounting: it has local = {e.local!r} and privatise "
+                       f"= {e.privatise!r}; run it with local=fl.PrivateSGD() or privatise=fl.LocalDP()")
     if not len(table):
         raise BadInput(f"{run.path} has not started yet; resume it first")
     ended = [event for event in run.events if isinstance(event, RoundEnded)]

@@ -32,7 +32,7 @@ def verify_participation(run) -> str:
     terms = e.participation(clients).sampling
     if e.privatise is None or not e.privatise.central or not isinstance(terms, (Everyone, InTurnSampling)):
         raise BadInput(f"{run.path} has no limit on how often a client participates; run it with schedule.sampler = "
-                       "'in_turn' and privatise = 'correlated_noise' or 'gaussian'")
+                       "'RoundRobin' and privatise = 'correlated_noise' or 'CentralDP'")
     apart = getattr(terms, "separation", 1)
     cohorts = {event.round: event.cohort for event in run.events if isinstance(event, RoundEnded)}
     if any(cohort is None for cohort in cohorts.values()):
@@ -56,7 +56,7 @@ def came_as_promised(cohorts: dict[int, list[int]], separation: int, rounds: int
             if client in last and round - last[client] < separation:
                 raise BadInput(f"client {client} participated in rounds {last[client]} and {round}, but the accountant "
                                f"assumes a minimum separation of {separation} rounds: epsilon does not hold; choose "
-                               "the sampler in_turn")
+                               "the sampler RoundRobin")
             last[client], times[client] = round, times.get(client, 0) + 1
     most, allowed = max(times.values(), default=0), -(-rounds // separation)
     once = "once" if most == 1 else f"{most} times"

@@ -9,6 +9,7 @@ from ...experiments.experiment import Experiment
 from ...experiments.path_aliases import our_path, rooted
 from ...experiments.paths import within
 from ..state.lab_state import LabState
+from ..state.settings.client_roles import client_count
 from ..state.settings.lesson_controls import lesson_controls
 from ..state.settings.main_controls import CONTROLS, controls
 from ..state.settings.main_controls import Control as ControlState
@@ -46,7 +47,7 @@ class Control(SetupPanel):
 
     def _current(self) -> tuple[str, ControlState] | None:
         e = self._settings.experiment
-        found = lesson_controls(e, [self._setting], controls(e, None)).items()
+        found = lesson_controls(e, [self._setting], controls(e, client_count(e))).items()
         return next(((key, each) for key, each in found if self._setting in (key, each.path)), None)
 
     def _read(self) -> Any:

@@ -185,7 +185,7 @@ def test_a_regression_reports_its_own_metric(refused):
 
 @pytest.mark.parametrize("changes, words", [
     ({"aggregate": "median"}, "fl.Mean()"), ({"aggregate.denominator": "expected"}, "fl.Mean()"),
-    ({"encode": "top_k"}, "encode to 'update'"), ({"encode": "secure_sum"}, "secure_sum"),
+    ({"encode": "top_k"}, "encode to 'Uncompressed'"), ({"encode": "secure_sum"}, "SecureAggregation"),
     ({"distribute": "keep_layers"}, "'broadcast'"), ({"privatise": "local_noise"}, "remove privatise"),
     ({"local.widths": (1, 50)}, "local.widths"), ({"local.widths": [i / 40 for i in range(1, 41)]}, "at most 32")])
 def test_settings_that_cannot_work_are_refused(refused, changes, words):

@@ -165,7 +165,7 @@ def test_a_branch_is_trained_on_the_path_written_out_by_hand(forked):
     ({"distribute": fl.KeepLayers(layers=("*",))}, "of every branch to be transmitted"),
     ({"distribute": fl.KeepLayers(layers=("choice", "branches.0.*"))}, "the same layers of every branch"),
     ({"encode": fl.OneBranch(branches=2)}, r"encode.branches = 2, but the model has 3; set encode.branches to 3"),
-    ({"net": fl.Logistic(), "distribute": fl.Broadcast()}, "the model has no branches; set encode to 'update'"),
+    ({"net": fl.Logistic(), "distribute": fl.Broadcast()}, "the model has no branches; set encode to 'Uncompressed'"),
     ({"encode": fl.Sign()}, r"spreads one branch's update .* OneBranch\(branches=3\)"),
     ({"local": fl.SGD(correct=(fl.ControlVariate(),)), "aggregate": fl.ByBranch(then=fl.Mean(weights="uniform"))},
      "local also sends control"),

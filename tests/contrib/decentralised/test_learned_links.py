@@ -111,7 +111,7 @@ def test_who_is_away_is_not_heard_and_keeps_its_scores(line):
     ({"schedule": fl.Lockstep(sampler=fl.InTurn(size=2)), "aggregate": fl.Gossip(topology=fl.LearnedLinks(
         neighbours=2))}, "neighbours = 2 is too many when only 2 of 3 clients participate"),
     ({"partition": fl.IID(clients=1)}, "use at least 2 clients"),
-    ({"server": fl.Momentum()}, "set server to 'apply'"),
+    ({"server": fl.Momentum()}, "set server to 'ServerSGD'"),
     ({"distribute": fl.Broadcast()}, "set distribute to 'own_models'"),
     ({"aggregate": fl.SybilWall(topology=fl.LearnedLinks(neighbours=1))}, "set aggregate to 'gossip'"),
     ({"aggregate": fl.Gossip(topology=fl.AttackEdges(of=fl.LearnedLinks(neighbours=1), made_up=1))},

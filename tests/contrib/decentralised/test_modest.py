@@ -150,8 +150,8 @@ def test_who_is_there_and_who_trained_is_shown(some):
 # --- what is refused ------------------------------------------------------------------------------------------------
 
 @pytest.mark.parametrize("fields, words", [
-    ({"encode": fl.TopK()}, "encode = top_k sends a compressed difference from it; set encode to 'update'"),
-    ({"server": fl.Momentum()}, "no server to keep the state of server = momentum"),
+    ({"encode": fl.TopK()}, "encode = top_k sends a compressed difference from it; set encode to 'Uncompressed'"),
+    ({"server": fl.Momentum()}, "no server to keep the state of server = ServerMomentum"),
     ({"aggregate": fl.FoolsGold()}, "aggregate = fools_gold keeps state between rounds"),
     ({"local": fl.SGD(correct=(fl.ControlVariate(),)), "aggregate": fl.Mean(weights="uniform")},
      "remove the correction that uses it"),

@@ -64,7 +64,7 @@ class Narrow(fl.Net):
     ({"net": []}, ("net.nets",)),
     ({"local": "sgd", "distribute": "broadcast", "encode": "secure_sum"}, ("each architecture", "one model")),
     ({"net": fl.WarmStart(of=fl.DifferentNets())}, ("outermost",)),
-    ({"net": "mlp", "distribute": "broadcast"}, ("sends no weights", "keep_layers")),
+    ({"net": "mlp", "distribute": "broadcast"}, ("sends no weights", "LocalLayers")),
     ({"server": "momentum"}, ("no global model to update",)),
     ({"aggregate": "voted_labels"}, ("mixes models",)),
     ({"personalise": "fine_tune"}, ("needs a global model",)),

@@ -108,7 +108,7 @@ def test_what_a_tree_cannot_do_is_said_before_the_run(refused, some):
     for field, value in (("fan_in", 1), ("nodes", 0), ("capacity", 0), ("link", 0), ("server", 0), ("spines", 0)):
         refused(lambda f=field, v=value: fl.Experiment().changed(network={**tree, f: v}), f"network.{field} = {value}")
     refused(lambda: fl.Experiment().changed(network=tree, aggregate="median"), "median", "'mean'", "one place")
-    refused(lambda: fl.recipe("fedbuff").changed(network=tree), "buffer", "'lockstep'")
+    refused(lambda: fl.recipe("fedbuff").changed(network=tree), "BufferedAsync", "'Synchronous'")
     small = some(network=fl.AggregatorTree(nodes=2, capacity=3))
     refused(lambda: plan_of(small), "network.nodes = 2", "8 are sampled per round", "to 3 or more")
 

@@ -245,7 +245,7 @@ def test_some_clients_a_round():
     ({"aggregate": fl.Mean(weights="uniform"), "distribute": fl.Broadcast()}, "set aggregate to 'collaborators'"),
     ({"local.correct": ()}, "set local.correct to 'critical'"),
     ({"distribute": fl.Broadcast()}, "set distribute to 'own_models'"),
-    ({"server": fl.Apply(lr=0.5)}, "set server to 'apply'"),
+    ({"server": fl.Apply(lr=0.5)}, "set server to 'ServerSGD'"),
 ])
 def test_neighbours_that_do_not_fit_are_refused_with_the_way_out(changes, says):
     with pytest.raises(fl.BadInput, match=says):

@@ -107,7 +107,7 @@ def test_nets_that_read_tokens_are_asked_tokens():
 
 @pytest.mark.parametrize("changes, says", [
     ({"distribute": fl.Broadcast()}, "set distribute to 'own_models'"),
-    ({"server": fl.Apply(lr=0.5)}, "set server to 'apply'"),
+    ({"server": fl.Apply(lr=0.5)}, "set server to 'ServerSGD'"),
 ])
 def test_neighbours_that_do_not_fit_are_refused_with_the_way_out(changes, says):
     with pytest.raises(fl.BadInput, match=says):

@@ -113,7 +113,7 @@ def test_one_voter_tells_its_secret_unless_the_vote_is_private():
 
 @pytest.mark.parametrize(("changes", "said"), [
     ({"privatise.epsilon": 1}, "one vote, which costs 1.8"), ({"task": toy.table()}, "needs text"),
-    ({"schedule.sampler": fl.Fixed(m=3)}, "choose 'poisson'"), ({"local.template": "Go on"}, "shows the writer no"),
+    ({"schedule.sampler": fl.Fixed(m=3)}, "PoissonSampler"), ({"local.template": "Go on"}, "shows the writer no"),
     ({"net.candidates": 3}, "use at least 4"), ({"server": "apply"}, "server to 'append_token'"),
     ({"distribute": "keep_layers"}, "one global prompt"), ({"privatise": "row_noise"}, "counts of a synthetic table"),
     ({"task": fl.from_texts(["a", "b"] * 30, [0, 1] * 30)}, "cannot distinguish the label '0'")])

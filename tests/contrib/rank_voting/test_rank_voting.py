@@ -258,7 +258,7 @@ def test_liars_reverse_their_own_vote():
 @pytest.mark.parametrize("changes, match", [
     ({"net": fl.SoftMask()}, "super_mask"),
     ({"server": fl.Apply()}, "broadcast"),
-    ({"server": fl.Apply(), "distribute": fl.Broadcast()}, "server = apply accepts values"),
+    ({"server": fl.Apply(), "distribute": fl.Broadcast()}, "server = ServerSGD accepts values"),
     ({"encode": encode.TopK()}, "encode"),
     ({"attack": fl.SignFlip()}, "attack = sign_flip accepts values"),
     ({"aggregate": fl.Krum()}, "aggregate = krum accepts values"),

@@ -226,7 +226,7 @@ def test_a_users_own_module_is_ranked_with_its_local_layers(task, tmp_path):
     ("federated-mf", {"local": fl.SGD()}, "set local to 'implicit_mf'"),
     ("federated-mf", {"partition": fl.IID(clients=4)}, "set partition to 'natural'"),
     ("federated-mf", {"personalise": "fine_tune"}, "remove personalise"),
-    ("g-rank", {"distribute": fl.Broadcast()}, "set distribute to 'keep_layers'"),
+    ("g-rank", {"distribute": fl.Broadcast()}, "set distribute to 'LocalLayers'"),
     ("g-rank", {"privatise": fl.LocalNoise()}, "click logs|every training interaction"),
     ("g-rank", {}, "at most 39 peers.*federated-mf")])
 def test_combinations_that_cannot_work_are_refused(task, name, changes, message, monkeypatch):

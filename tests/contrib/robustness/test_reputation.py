@@ -223,7 +223,7 @@ def test_the_recipe_rewards_by_contribution_and_shuts_out_the_free_rider():
     ({"aggregate": Reputation(then=Reputation())}, "choose another aggregator for then"),
     ({"aggregate": Reputation(then=fl.NormClipping(then=Reputation()))}, "choose another aggregator for then"),
     ({"aggregate": fl.Bucketing(then=Reputation())}, "must know which client sent each update"),
-    ({"aggregate": Reputation(), "schedule": fl.Lockstep(sampler=fl.Fixed(m=2))}, "sampler 'full'"),
+    ({"aggregate": Reputation(), "schedule": fl.Lockstep(sampler=fl.Fixed(m=2))}, "AllClients"),
     ({"aggregate": Reputation(), "schedule": fl.Lockstep(dropout=0.1)}, "no dropout"),
     ({"aggregate": Reputation(), "privatise": fl.Gaussian()}, "no known bound"),
     ({"aggregate": Reputation(reward=True), "distribute": OwnModels(), "net": SuperMask(), "local": RankSGD(),

@@ -158,9 +158,9 @@ def test_adult_comes_back_with_its_names():
     ({"partition": fl.Dirichlet(clients=400, alpha=0.05, min_rows=0)}, "leaves client .* without samples"),
     ({"schedule": fl.Lockstep(dropout=0.1)}, "needs every silo in the first round"),
     ({"local": "sgd"}, "local = sgd sends none; set local to 'marginal_counts'"),
-    ({"server": "apply"}, "server = apply does not search for synthetic data; set server to 'genetic_search'"),
+    ({"server": "apply"}, "server = ServerSGD does not search for synthetic data; set server to 'genetic_search'"),
     ({"net": fl.MLP()}, "net = mlp is not one"),
-    ({"privatise": "gaussian"}, "privatise = gaussian accepts values, but local = marginal_counts sends counts"),
+    ({"privatise": "gaussian"}, "privatise = CentralDP accepts values, but local = marginal_counts sends counts"),
 ])
 def test_what_does_not_fit_is_refused_with_the_way_out(task, changes, said):
     with pytest.raises(fl.BadInput, match=said):

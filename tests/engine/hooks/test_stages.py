@@ -329,7 +329,7 @@ def test_a_stage_that_could_bypass_clipping_or_noise_is_refused(point, order, ce
 
 
 def test_a_stage_that_needs_individual_updates_is_refused_with_secure_aggregation():
-    with pytest.raises(fl.BadInput, match="staged reads individual updates, and with encode = secure_sum"):
+    with pytest.raises(fl.BadInput, match="staged reads individual updates, and with encode = SecureAggregation"):
         play(server=server(fl.Stage(P.CONTRIBUTION, same)), encode=fl.SecureSum())
 
 

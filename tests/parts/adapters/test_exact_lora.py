@@ -104,7 +104,7 @@ def test_truncation_is_announced_and_measured(tmp_path):
 
 
 @pytest.mark.parametrize("changes, said", [
-    ({"aggregate": "median"}, "set aggregate to 'mean'"), ({"server": "momentum"}, "set server to 'apply'"),
+    ({"aggregate": "median"}, "set aggregate to 'mean'"), ({"server": "momentum"}, "set server to 'ServerSGD'"),
     ({"distribute": "keep_layers"}, "one global model"), ({"local": "seeded_steps"}, "does not support local"),
     ({"encode": "secure_sum", "aggregate.weights": "uniform"}, "secure aggregation and central DP hide"),
     ({"net": fl.WarmStart(of=fl.ExactLora())}, "must not be wrapped")])

@@ -192,7 +192,7 @@ def test_sparse_and_dense_mixing_are_the_same_and_rows_sum_to_one():
 
 @pytest.mark.parametrize("fields, words", [
     ({"distribute": fl.Broadcast()}, "set distribute to 'own_models'"),
-    ({"server": fl.Momentum()}, "set server to 'apply'"),
+    ({"server": fl.Momentum()}, "set server to 'ServerSGD'"),
     ({"aggregate": Gossip()}, "degree = 4 is too many for 3 clients, since each has only 2 others; set it to 2"),
     ({"aggregate": Gossip(topology=Regular(degree=1))}, "degree = 1 is odd, and so is the number of clients, 3"),
     ({"aggregate": Gossip(topology=Ring(reach=2))}, "reach = 2 in a ring of 3 clients"),

@@ -111,7 +111,7 @@ def test_fednova_sends_one_number_more(line):
 
 @pytest.mark.parametrize("wrong, said", [
     ({"local": fl.Adam(correct=(NormaliseSteps(),))}, "steps of SGD"),
-    ({"encode": fl.TopK()}, "encode = top_k.*set encode to 'update'"),
+    ({"encode": fl.TopK()}, "encode = top_k.*set encode to 'Uncompressed'"),
     ({"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")}, "privatise")])
 def test_fednova_refuses_what_would_spoil_its_lengths(wrong, said):
     with pytest.raises(fl.BadInput, match=said):

@@ -40,7 +40,7 @@ def test_kept_layers_are_those_that_were_trained_and_the_others_come_back():
 
 
 @pytest.mark.parametrize("changes, says", [
-    ({"aggregate": fl.Mean()}, "aggregate = mean produces one update for all; set distribute to 'keep_layers'"),
+    ({"aggregate": fl.Mean()}, "aggregate = mean produces one update for all; set distribute to 'LocalLayers'"),
     ({"aggregate": fl.Gossip()}, "aggregate = gossip mixes whole models.*set distribute to 'own_models'"),
 ])
 def test_neighbours_that_do_not_fit_are_refused_with_the_way_out(changes, says):

@@ -201,7 +201,7 @@ def test_a_schedule_that_does_not_heed_it_is_refused(refused):
 
     fl.part(Mine)
     assert fl.Experiment(schedule="mine").network == fl.Instant()
-    refused(lambda: fl.Experiment(schedule="mine").changed(network="access_lines"), "mine", "'instant'", "'lockstep'")
+    refused(lambda: fl.Experiment(schedule="mine").changed(network="access_lines"), "mine", "'instant'", "Synchronous")
 
 
 @pytest.mark.parametrize("fields, words", [

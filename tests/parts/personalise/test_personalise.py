@@ -220,7 +220,7 @@ def test_a_cnn_with_norms_can_keep_them_at_home():
 
 @pytest.mark.parametrize("part", [fl.OwnModel(), fl.Mixture(), fl.FineTune()], ids=lambda p: p.name)
 def test_not_with_layers_at_home(line, part):
-    with pytest.raises(fl.BadInput, match="keep_layers keeps some layers local.*set distribute to 'broadcast'"):
+    with pytest.raises(fl.BadInput, match="LocalLayers keeps some layers local.*set distribute to 'broadcast'"):
         line(net=Product(), distribute=AT_HOME, personalise=part)
 
 

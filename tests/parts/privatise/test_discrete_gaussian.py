@@ -62,7 +62,7 @@ def test_epsilon_grows_by_the_round_and_a_target_is_met():
 
 
 @pytest.mark.parametrize("change, said", [
-    ({"encode": "update"}, "set encode to 'secure_sum'"), ({"schedule.dropout": 0.1}, "set it to 0"),
+    ({"encode": "update"}, "set encode to 'SecureAggregation'"), ({"schedule.dropout": 0.1}, "set it to 0"),
     ({"encode.bits": 16, "encode.fraction": 2}, "set it to 9 or more")])
 def test_what_it_needs(change, said):
     with pytest.raises(fl.BadInput, match=said):

@@ -91,9 +91,9 @@ def test_long_noise_is_said_and_promises_no_failure():
 def test_what_cannot_be_accounted_is_refused():
     for wrong in ({"aggregate": fl.Median()},
                   {"aggregate": fl.Mean(weights="uniform")}, {"aggregate": fl.Mean(denominator="expected")}):
-        with pytest.raises(fl.BadInput, match="privatise = gaussian cannot calibrate"):
+        with pytest.raises(fl.BadInput, match="privatise = CentralDP cannot calibrate"):
             fl.Experiment(privatise=fl.Gaussian(), **wrong)
-    with pytest.raises(fl.BadInput, match="privatise = gaussian: noise_multiplier is 0.005"):
+    with pytest.raises(fl.BadInput, match="privatise = CentralDP: noise_multiplier is 0.005"):
         fl.Gaussian(noise_multiplier=0.005, delta=0.1).ledger(Everyone(), 10, 1)
     with pytest.raises(fl.BadInput, match="at least two clients"):
         fl.Gaussian(delta=None).ledger(Everyone(), 1, 1)

@@ -181,7 +181,7 @@ def test_what_is_refused(line):
         line(schedule=FixedTick())
     with pytest.raises(fl.BadInput, match="schedule.size = 5 is more than the 2 clients"):
         apart(line, schedule=Buffer(size=5))
-    with pytest.raises(fl.BadInput, match="schedule = buffer"):
+    with pytest.raises(fl.BadInput, match="schedule = BufferedAsync"):
         apart(line, schedule=Buffer(size=2), privatise=fl.Gaussian(),
               aggregate=fl.Mean(weights="uniform", denominator="expected"))
 

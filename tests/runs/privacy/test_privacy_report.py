@@ -69,7 +69,7 @@ def test_secure_aggregation_is_refused_or_names_what_else_is_revealed(name):
     try:
         plan = plan_of({"encode": fl.SecureSum()} | SENDERS[name])
     except fl.BadInput as refusal:
-        assert name in str(refusal) and "secure_sum" in str(refusal)
+        assert name in str(refusal) and "SecureAggregation" in str(refusal)
         return
     note, = (note for note in plan.notes if "secure aggregation" in note or "only the sum" in note)
     assert "only the sum" not in note and all(m.content in note for m in side_messages(plan.experiment))

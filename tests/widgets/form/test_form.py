@@ -199,7 +199,7 @@ def test_changing_a_control_changes_exactly_its_path(form, experiment):
         typed(form, path, another(form.field(path)))
         if form.problem:   # neighbours: what privacy needs of the mean, and partial work of the epochs
             assert ("raise local.epochs" in form.problem if path == "local.stragglers" else
-                    "privatise = gaussian cannot" in form.problem and path.startswith("aggregate.")), form.problem
+                    "privatise = CentralDP cannot" in form.problem and path.startswith("aggregate.")), form.problem
             assert form.experiment == experiment
         else:
             assert changes(experiment, form.experiment) == {re.sub(r"\.\d+\..*", "", path)}   # a list as a whole

@@ -64,7 +64,7 @@ def test_a_keyword_of_a_function_is_a_chip_without_its_data():
 
 def test_a_required_value_names_what_requires_it():
     e = next(e for e in EVERY if e.privatise and e.privatise.name == "discrete_gaussian" and e.name == "fedavg")
-    with pytest.raises(fl.BadInput, match="discrete_gaussian"):
+    with pytest.raises(fl.BadInput, match="DistributedDP"):
         without(e, "encode")
 
 

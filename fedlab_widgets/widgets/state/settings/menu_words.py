@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from ....core.language import translate_label
+from ....core.spec.aliases import public_name
 from ....core.spec.part import catalogue, find_part, parts_named, slot_names
 from ....experiments.experiment import Experiment
 from ....experiments.labels import path_label
@@ -64,5 +65,6 @@ def _title(path: str, name: str) -> str:
     slot = next(step for step in reversed(path.split(".")) if not step.isdigit())
     if not name or slot not in slot_names():
         return ""
-    cls = find_part(slot, name) or next((cls for cls in catalogue(slot).values() if cls.__name__ == name), None)
+    named = (cls for cls in catalogue(slot).values() if name in (cls.__name__, public_name(cls)))
+    cls = find_part(slot, name) or next(named, None)
     return field_texts.title(cls) if cls else ""
