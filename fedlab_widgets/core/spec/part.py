@@ -143,12 +143,13 @@ class Spec(BaseModel, metaclass=_SpecType):
             if len(given) > 1:
                 raise PydanticCustomError(
                     "worded", "accepts only one of {names}, but got {given}: set all but one to None",
-                    {"names": " or ".join(names), "given": " and ".join(f"{n}={fields[n]}" for n in given)})
+                    {"names": " or ".join(public_field(cls, n) for n in names),
+                     "given": " and ".join(f"{public_field(cls, n)}={fields[n]}" for n in given)})
             if given:
                 fields.update({n: None for n in names if n not in given})
             elif all(fields.get(n, cls.model_fields[n].default) is None for n in names):
                 raise PydanticCustomError("worded", "requires a value for {names}",
-                                          {"names": " or ".join(names)})
+                                          {"names": " or ".join(public_field(cls, n) for n in names)})
         return fields
 
     @classmethod

@@ -62,7 +62,7 @@ def test_what_it_cannot_work_with(some, played, refused):
     refused(run(schedule=fl.Lockstep(clients=(1,))), "two voters", "schedule.clients")
     refused(run(aggregate=fl.VotedLabels(target=7)), "target = 7", "0 to 4")
     refused(run(distribute=fl.KeepLayers(layers=("3.*",))), "LocalLayers", "broadcast")
-    refused(run(server=fl.Momentum()), "momentum", "apply")
+    refused(run(server=fl.Momentum()), "ServerMomentum", "ServerSGD")
     plan, _ = played(voting(some, rounds=1), fl.Stacked())
     for rows, words in (([0, 9, 9, 9, 9], "has no samples"), ([9, 0, 0, 0, 0], "holds all the samples")):
         shards = replace(plan.world.shards, train=torch.tensor(rows))
