@@ -311,7 +311,8 @@ def test_the_participation_control_keeps_a_sampler_that_has_a_share(tmp_path, sa
 
 def test_the_lab_refuses_to_vary_a_number_beyond_its_range(tmp_path):
     lab = fl.Lab(QUICK.changed(fraction_fit=0.5), out=tmp_path)
-    for name, values in (("fraction_fit", [0.5, 20]), ("lr", iter([-1, 0.1])), ("clients_per_round", [1, 2])):
+    cases = {"fraction_fit": [0.5, 20], "lr": iter([-1, 0.1]), "clients_per_round": [1, 2], "rounds": [0, 2]}
+    for name, values in cases.items():
         with pytest.raises(fl.BadInput):
             lab.vary(name, values)
     assert not lab.sweeps

@@ -19,6 +19,7 @@ from ...core.messages import UPDATE
 from ...core.spec.bibliography import cited
 from ...core.spec.part import Spec, parts_in
 from ...core.text import listed, span
+from ...core.user_code.user_objects import is_custom_class
 from ...disparity.predictions import Predictions
 from ...disparity.reading import Rate, other_pairs, read, signed, wilson
 from ...engine.forecast import size
@@ -335,9 +336,11 @@ def _clients(run, start) -> int | None:
 
 
 def _as_it_samples(schedule, clients):
-    """The schedule with what its sampler amounts to among these clients."""
+    """The schedule with what its sampler amounts to among these clients. A user's subclass may sample otherwise."""
     sampler = dict(schedule).get("sampler")
-    return schedule.model_copy(update={"sampler": sampler._among(clients)}) if sampler and clients else schedule
+    if not sampler or not clients or is_custom_class(sampler):
+        return schedule
+    return schedule.model_copy(update={"sampler": sampler._among(clients)})
 
 
 def _left_out(schedule, clients) -> str:

@@ -12,10 +12,10 @@ from ....core.types import Stop
 from ....core.user_code.user_objects import refreshed
 from ....experiments.editing import edit
 from ....experiments.experiment import Experiment, Unchecked
+from ....experiments.paths import has_path
 from .. import actions
 from ..lab_state import RUN_IN_PROGRESS, LabState
 from ..run_changes import data
-from ..settings.main_controls import CONTROLS
 from .axis import Axis
 from .curve_sweep import CurveSweep
 from .proposals import proposed_axis
@@ -148,8 +148,9 @@ def _checked_axis(state: LabState, control: str) -> Axis:
 
 def _check_range(e: Experiment, axis: Axis) -> None:
     """A number outside its field's range is an error. A value that only misfits other settings gets a note instead."""
-    for value in () if axis.key in CONTROLS else axis.values.values():
-        edit(e, {axis.key: value}, Unchecked)
+    if not axis.entries and has_path(e, axis.key):
+        for value in axis.values.values():
+            edit(e, {axis.key: value}, Unchecked)
 
 
 def _add_figure(state: LabState, axis: Axis, seeds: Any, patience: float) -> None:
