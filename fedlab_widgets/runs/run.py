@@ -32,7 +32,6 @@ from ..experiments.experiment import Experiment
 from ..experiments.path_aliases import our_changes
 from .preparation import ready, reopened
 from .quick_try import cut, cut_branch
-from .replicates import run_seeds
 from .stepping import OnRound, check_callback, run_to_end
 from .store.extension import extended, is_finished
 from .store.folder_lock import new_folder
@@ -872,6 +871,8 @@ def run(
             run_to_end(folders[0], plan, begin(plan), placed_executor, stop, progress, [], on_round)
         else:
             del plan  # a GPU holds one seed's data at a time
+            from .replicates import run_seeds  # a run with one seed needs none of it
+
             run_seeds(folders, experiments, executor, device, workers, chunk, stop, progress, on_round)
     except KeyboardInterrupt as interrupt:
         command = f"fedlab resume {path}"
