@@ -3,6 +3,7 @@
 Their settings were chosen on seed 0. The release tests confirm them on seeds that took no part in that choice.
 """
 
+import gc
 from contextlib import suppress
 from copy import deepcopy
 from functools import cache
@@ -40,6 +41,7 @@ def final_metrics(experiment):
             metrics["test_samples"] = event.test_rows
         elif isinstance(event, Evaluated):
             metrics |= event.metrics
+    gc.collect()   # the tests collect seldom, and reference cycles hold each finished run's data
     return metrics
 
 
