@@ -91,14 +91,15 @@ def test_neighbours(some, played, refused):
     mixed = AnchorSampling(anchors=0.5)
     refused(lambda: e(aggregate=fl.Mean()), "uniform")
     refused(lambda: e(mixed, aggregate=fl.Median()), "median", "local.every")
-    refused(lambda: e(server=fl.Momentum()), "momentum", "apply")
-    refused(lambda: e(privatise=fl.LocalNoise()), "local_noise")
-    refused(lambda: e(schedule=fl.FixedTick(), distribute=fl.LastSent()), "fixed_tick", "lockstep")
-    refused(lambda: e(distribute=fl.KeepLayers(layers=("3.*",))), "keep_layers", "sgd")
+    refused(lambda: e(server=fl.Momentum()), "ServerMomentum", "ServerSGD")
+    refused(lambda: e(privatise=fl.LocalNoise()), "LocalDP")
+    refused(lambda: e(schedule=fl.FixedTick(), distribute=fl.LastSent()), "fixed_tick", "Synchronous")
+    refused(lambda: e(distribute=fl.KeepLayers(layers=("3.*",))), "LocalLayers", "sgd")
     refused(lambda: e(personalise=fl.FineTune()), "fine_tune")
     refused(lambda: AnchorSampling(every=2, anchors=0.5), "every", "anchors")
     refused(lambda: played(e(encode=fl.TopK()), fl.Stacked()), "top_k", "encode.feedback")
-    refused(lambda: played(e(schedule=fl.Lockstep(sampler=fl.InTurn(size=5))), fl.Stacked()), "in_turn", "fixed")
+    refused(lambda: played(e(schedule=fl.Lockstep(sampler=fl.InTurn(size=5))), fl.Stacked()),
+            "RoundRobin", "UniformSampler")
     for fields in ({"aggregate": fl.Median()}, {"encode": fl.TopK(feedback=False)}, {"attack": fl.SignFlip()},
                    {"encode": fl.Quantise(), "local": mixed}):   # these have a meaning
         assert type(played(e(**fields), fl.Stacked())[1][-1][0]).__name__ == "Stopped"

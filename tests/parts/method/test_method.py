@@ -632,7 +632,7 @@ def test_what_cannot_work_is_refused_before_the_run(refused, Highest, Scaffold):
 
     for changes in (LOCAL, CENTRAL, SECURE, {"personalise": fl.FineTune()}):
         refused(lambda changes=changes: experiment(Personal(), **changes), "personal")
-    refused(lambda: experiment(Highest(), schedule="buffer", distribute="last_sent"), "highest", "lockstep")
+    refused(lambda: experiment(Highest(), schedule="buffer", distribute="last_sent"), "highest", "Synchronous")
     assert "tail.weight" in experiment(Unknown()).problems()[0]
     refused(lambda: type("Short", (fl.Method,), {"train": lambda self, model, loader: None}), "Short.train", "client")
     with warnings.catch_warnings():
