@@ -17,6 +17,7 @@ import traitlets
 
 from ...core.errors import BadInput
 from ...core.language import for_the_page, language, speaking, translate, translate_label
+from ...core.spec.aliases import public_name
 from ...core.spec.part import Part, catalogue
 from ...core.threads import aside
 from ...core.user_code.cpu_only import cpu_only
@@ -348,7 +349,8 @@ def _same_at(one: Experiment, other: Experiment, path: str) -> bool:
 def _with_labels(text: str) -> str:
     """An error message with "aggregate = krum" written as "Krum"."""
     def label(found: re.Match[str]) -> str:
-        cls = catalogue().get(found[1], {}).get(found[2])
+        shelf = catalogue().get(found[1], {})
+        cls = shelf.get(found[2]) or {public_name(each): each for each in shelf.values()}.get(found[2])
         return labels.part_label(cls) if cls else found[0]
 
     return re.sub(r"\b(\w+) = (\w+)\b", label, text)
