@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from ..core.spec.aliases import public_name
+from ..core.spec.message_names import with_public_names
 from ..core.spec.part import Part
 from ..core.spec.problem import Problem
 from ..core.user_code.user_objects import is_custom_class, user_defines
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
 
 def warnings_of(part: Part, path: str, plan: Plan) -> Iterator[str]:
     """Yield the part's own remarks, and a warning for each field and function of it that has no effect."""
-    remarks = [*part.remarks(plan)]
+    remarks = [*map(_renamed, part.remarks(plan))]
     yield from remarks
     unused = dict(_unused_fields(part, path))
     yield from unused.values()
@@ -43,6 +44,12 @@ def evaluation_warnings(e: Experiment) -> Iterator[Problem]:
     for name, needed in needs.items():
         if (value := getattr(e.evaluate, name)) != type(e.evaluate).model_fields[name].default:
             yield Problem(f"evaluate.{name} = {value!r} has no effect", f"set {needed} too", f"evaluate.{name}")
+
+
+def _renamed(remark: str) -> str:
+    """A remark with the public names of parts. It keeps its class, which tells a note from a warning."""
+    text = with_public_names(remark)
+    return remark if text == remark else type(remark)(text)
 
 
 def _unused_fields(part: Part, path: str) -> Iterator[tuple[str, Problem]]:

@@ -15,6 +15,7 @@ import torch
 from ..core.data.headline import Headline
 from ..core.errors import BadInput, DiskProblem
 from ..core.events import Evaluated, Failed, Stopped
+from ..core.spec.aliases import public_name
 from ..core.threads import one_thread
 from ..core.types import Interrupted, Stop
 from ..core.user_code.fingerprint import fingerprint
@@ -48,8 +49,8 @@ class Coalitions:
                  executor: Executor | None, device: str | None):
         self.plan, settled = ready(e, executor, device)
         if "clients" not in type(e.schedule).model_fields:
-            raise BadInput(f"schedule = {e.schedule.name} selects its own clients, so it cannot train a given "
-                           "coalition; use schedule=fl.Synchronous()")
+            raise BadInput(f"schedule = {public_name(type(e.schedule))} selects its own clients, so it cannot train a "
+                           "given coalition; use schedule=fl.Synchronous()")
         self.executor, self.device, self.players = executor, device, self.plan.world.eligible
         with one_thread():
             state = begin(self.plan)

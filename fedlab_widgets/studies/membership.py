@@ -11,6 +11,7 @@ from torch import Tensor
 from ..core.data.client_data import Shards
 from ..core.errors import BadInput
 from ..core.events import Failed
+from ..core.spec.message_names import with_public_names
 from ..core.threads import one_thread
 from ..engine.build_world import rows_of, split_task
 from ..engine.loop import rounds
@@ -139,9 +140,9 @@ def _numbers(plan: Plan) -> Tensor:
         raise BadInput(f"task = {e.task.name} has no class labels to compute a confidence for; choose another, such as "
                        "'digits'")
     if e.own_models:
-        raise BadInput(f"distribute = {e.distribute.name} with personalise = {e.personalise and e.personalise.name} "
-                       "gives clients personalised models, but the attack targets a global model; set them to "
-                       "'broadcast' and 'none'")
+        raise BadInput(with_public_names(
+            f"distribute = {e.distribute.name} with personalise = {e.personalise and e.personalise.name} gives clients "
+            "personalised models, but the attack targets a global model; set them to 'broadcast' and 'none'"))
     if e.net.public_rows:
         raise BadInput(f"net = {e.net.name} is pretrained on public samples that differ between runs; choose net=mlp")
     data = rows_of(split_task(e))

@@ -11,8 +11,11 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.notes import Note
 from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES, TABLE, main_field, public_field, public_name
 from fedlab_widgets.core.spec.part import lookup
+from fedlab_widgets.core.spec.problem import Problem
+from fedlab_widgets.engine.plan import examined
 from fedlab_widgets.experiments.paths import value_at
 
 from ..api.constructor_stubs import aliases_of, american
@@ -176,6 +179,7 @@ def test_a_fraction_of_the_clients_follows_their_number(fraction, clients, count
         ({"privatise": fl.CentralDP(), "schedule": fl.BufferedAsync(size=2)}, fl.BufferedAsync),
         ({"encode": fl.SecureAggregation(), "aggregate": fl.Median()}, fl.SecureAggregation),
         ({"encode": fl.TopK(), "method": fl.FedNova()}, fl.Uncompressed),
+        ({"privatise": "correlated_noise", "schedule__sampler": fl.PoissonSampler(0.5)}, fl.PoissonSampler),
     ],
 )
 def test_a_refusal_calls_a_part_by_a_name_that_selects_it(changes, cls):
@@ -184,6 +188,27 @@ def test_a_refusal_calls_a_part_by_a_name_that_selects_it(changes, cls):
     words = re.findall(r"\w+", str(refusal.value))
     assert public_name(cls) in words
     assert lookup(cls.slot, public_name(cls)) is cls
+
+
+@pytest.mark.parametrize("kind", [str, Note, Problem])
+def test_a_remark_has_the_public_names_and_keeps_its_kind(kind):
+    class Remarking(fl.Mean):
+        def remarks(self, plan):
+            yield kind(f"encode = {plan.experiment.encode.name}")
+
+    _, plan = examined(QUICK.changed(aggregate=Remarking()))
+    assert [type(note) for note in plan.notes if note == "encode = Uncompressed"] == [kind]
+
+
+def test_a_users_part_with_a_built_in_key_keeps_its_name_in_a_refusal():
+    @fl.part
+    class Gaussian(fl.CentralDP):
+        pass
+
+    with pytest.raises(fl.BadInput) as refusal:
+        QUICK.changed(privatise=Gaussian(), aggregate=fl.Median())
+    words = re.findall(r"\w+", str(refusal.value))
+    assert "gaussian" in words and "CentralDP" not in words
 
 
 def test_a_seed_for_the_run_is_the_experiments(tmp_path):
@@ -289,6 +314,15 @@ def test_a_fraction_is_reported_in_whole_clients(tmp_path):
     lab.close()
     run = fl.run(experiment, tmp_path / "run", progress=False)
     assert fl.UniformSampler(2).phrase() in run.methods_text()
+
+
+def test_a_users_sampler_keeps_its_own_sentence_in_the_methods_text(tmp_path):
+    class Rota(fl.FractionSampler):
+        def phrase(self):
+            return "a rota chose the clients"
+
+    run = fl.run(QUICK.changed(schedule__sampler=Rota(fraction=0.5), rounds=1), tmp_path / "run", progress=False)
+    assert Rota().phrase() in run.methods_text()
 
 
 @pytest.mark.parametrize("changes", [{"fraction_fit": 0.5}, {"clients_per_round": 2}])

@@ -60,7 +60,8 @@ class CorrelatedNoise(Privatise):
     def misfits(self, e):
         terms = e.participation(1000).sampling
         if terms is not None and not isinstance(terms, (Everyone, InTurnSampling)):
-            yield self._chance(getattr(getattr(e.schedule, "sampler", None), "name", e.schedule.name))
+            sampler = getattr(e.schedule, "sampler", None)
+            yield self._chance(f"schedule.sampler = {sampler.name}" if sampler else f"schedule = {e.schedule.name}")
         if any(isinstance(c, DynamicRegulariser) for c in e.local.corrections):
             yield Problem(f"privatise = {self.name} cancels the noise of earlier rounds, but DynamicRegulariser "
                           "accumulates those rounds again", "remove the correction, or set privatise to 'gaussian'")

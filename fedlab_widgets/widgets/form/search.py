@@ -5,7 +5,6 @@ The lab builds the box as it opens, so the vocabulary and the recipes are import
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from functools import partial
 from html import escape
@@ -17,7 +16,6 @@ import traitlets
 
 from ...core.errors import BadInput
 from ...core.language import for_the_page, language, speaking, translate, translate_label
-from ...core.spec.aliases import public_name
 from ...core.spec.part import Part, catalogue
 from ...core.threads import aside
 from ...core.user_code.cpu_only import cpu_only
@@ -30,6 +28,7 @@ from ..kit.explain import files
 from ..state.baselines import baselines_for
 from ..state.run_options import short_options
 from ..state.settings.advice import more_clients
+from ..state.settings.menu_words import in_menu_words
 from ..state.settings.settings import Settings
 
 if TYPE_CHECKING:
@@ -175,7 +174,7 @@ class Search(anywidget.AnyWidget):
         except Conflict as conflict:
             self._offer({label: partial(self._apply, wish, before, current) for label, wish in conflict.choices})
             return _paragraph(translate("These settings cannot be combined. Choose what to keep:"), wrong=True) + (
-                f"<p class=fl-search-note>{escape(_with_labels(conflict.reason))}.</p>")
+                f"<p class=fl-search-note>{escape(in_menu_words(conflict.reason, current))}.</p>")
         return self._apply(found, before, current)
 
     def _apply(self, found: Wish, before: Choices, current: Experiment) -> str:
@@ -344,16 +343,6 @@ def _same_at(one: Experiment, other: Experiment, path: str) -> bool:
         return value_at(one, path) == value_at(other, path)
     except (AttributeError, IndexError):
         return False
-
-
-def _with_labels(text: str) -> str:
-    """An error message with "aggregate = krum" written as "Krum"."""
-    def label(found: re.Match[str]) -> str:
-        shelf = catalogue().get(found[1], {})
-        cls = shelf.get(found[2]) or {public_name(each): each for each in shelf.values()}.get(found[2])
-        return labels.part_label(cls) if cls else found[0]
-
-    return re.sub(r"\b(\w+) = (\w+)\b", label, text)
 
 
 def _label(experiment: Experiment, path: str) -> str:

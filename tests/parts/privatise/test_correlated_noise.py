@@ -10,6 +10,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.accounting.accountant import Everyone, InTurnSampling, Ledger, PoissonSampling
 from fedlab_widgets.core.random import seeds
+from fedlab_widgets.core.spec.aliases import public_name
 from fedlab_widgets.core.types import Memory, never
 from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin
@@ -84,7 +85,7 @@ def test_a_target_is_met_exactly():
 def test_what_has_no_known_participation_is_refused():
     in_turn = fl.Lockstep(sampler=InTurn(size=2))
     for sampler in (fl.Poisson(q=0.1), fl.Fixed(m=3)):
-        with pytest.raises(fl.BadInput, match=f"{sampler.name} selects clients at random.*RoundRobin"):
+        with pytest.raises(fl.BadInput, match=f"{public_name(type(sampler))} selects .*RoundRobin"):
             fl.Experiment(privatise=CorrelatedNoise(), aggregate=DP, schedule=fl.Lockstep(sampler=sampler))
     with pytest.raises(fl.BadInput, match="clients at random"):   # as many as there are, of a thousand, is chance
         CorrelatedNoise().ledger(PoissonSampling(0.5), 100, 3)

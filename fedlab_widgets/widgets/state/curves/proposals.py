@@ -36,7 +36,10 @@ def proposed_axis(settings: Settings, name: str) -> Axis:
     key = AXES.get(key, key)
     if key not in AXES and not (isinstance(key, str) and is_number(e, key)):
         if isinstance(name, str) and rooted(name) in SAMPLING:
-            raise BadInput(f"control = {name!r} is not set in this experiment; set it, or vary 'participation', in %")
+            raise BadInput(
+                f"control = {name!r} is not set in this experiment; vary 'participation', in %, or open the lab with "
+                f"experiment.changed({name}=...)"
+            )
         raise unknown_setting(e, "control", name, [*AXES])
     path = shown[key].path if key in AXES else key
     if key == "seed":
