@@ -12,10 +12,10 @@ from ....core.types import Stop
 from ....core.user_code.user_objects import refreshed
 from ....experiments.editing import edit
 from ....experiments.experiment import Experiment, Unchecked
-from ....experiments.paths import has_path
 from .. import actions
 from ..lab_state import RUN_IN_PROGRESS, LabState
 from ..run_changes import data
+from ..settings.numbers import is_number
 from .axis import Axis
 from .curve_sweep import CurveSweep
 from .proposals import proposed_axis
@@ -148,7 +148,7 @@ def _checked_axis(state: LabState, control: str) -> Axis:
 
 def _check_range(e: Experiment, axis: Axis) -> None:
     """A number outside its field's range is an error. A value that only misfits other settings gets a note instead."""
-    if not axis.entries and has_path(e, axis.key):
+    if is_number(e, axis.key):
         for value in axis.values.values():
             edit(e, {axis.key: value}, Unchecked)
 
