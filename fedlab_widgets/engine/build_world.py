@@ -291,7 +291,8 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
     for pattern in patterns:
         if not layout.columns((pattern,)).width and not layout.buffer_columns((pattern,)).width:
             raise BadInput(Problem(f"distribute.layers = {pattern!r} matches no layer",
-                                   f"the model has the trainable tensors {', '.join(layout.names)}", "distribute net"))
+                                   f"name trainable tensors, with * as a wildcard: {', '.join(layout.names)}",
+                                   "distribute net"))
     if e.local.needs_plain:
         world = for_own_loop(world, e, revision)
     elif Change.CHECKED_BATCH_SIZES.applies_to(revision):

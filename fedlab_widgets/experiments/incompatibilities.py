@@ -131,8 +131,8 @@ def _central_noise_problems(e: Experiment) -> Iterator[Problem]:
             fix = "set aggregate.weights to 'uniform' or 'capped' and aggregate.denominator to 'expected'"
         else:
             fix = (
-                "use DP-SGD, which protects each sample with any aggregator, or set aggregate to a mean with "
-                "uniform weights and the expected denominator"
+                "set privatise to None and use DP-SGD, which protects each sample with any aggregator, or set "
+                "aggregate to a mean with uniform weights and the expected denominator"
             )
         yield Problem(
             f"privatise = {e.privatise.name} cannot calibrate its noise: one client's influence on "
@@ -144,6 +144,6 @@ def _central_noise_problems(e: Experiment) -> Iterator[Problem]:
         yield Problem(
             f"privatise = {e.privatise.name} cannot account for schedule = {e.schedule.name}: its "
             "sampling distribution is unknown",
-            "choose PoissonSampler, UniformSampler or AllClients",
+            "set schedule to 'lockstep', with PoissonSampler, UniformSampler or AllClients",
             "privatise schedule",
         )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
+from ..core.spec.message_names import shown_key
 from ..core.spec.part import Part
 from ..core.spec.problem import Problem
 from .encode.base import Encode, encoded_bytes
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
 
 def no_effect(part: Part, reason: str, fix: str, *changes: dict[str, Any]) -> Problem:
     """The warning that a part has no effect, with the reason as a clause and the changes that give it one."""
-    return Problem(f"{part.name} has no effect {reason}", fix, changes=changes)
+    return Problem(f"{shown_key(part.name, type(part))} has no effect {reason}", fix, changes=changes)
 
 
 def switched_off(part: Part, *fields: str, at: float = 0) -> Iterator[Problem]:

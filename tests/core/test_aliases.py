@@ -17,6 +17,8 @@ from fedlab_widgets.core.spec.part import lookup
 from fedlab_widgets.core.spec.problem import Problem
 from fedlab_widgets.engine.plan import examined
 from fedlab_widgets.experiments.paths import value_at
+from fedlab_widgets.widgets.state.curves.proposals import proposed_axis
+from fedlab_widgets.widgets.state.settings.main_controls import AXES
 
 from ..api.constructor_stubs import aliases_of, american
 
@@ -179,6 +181,11 @@ def test_a_fraction_of_the_clients_follows_their_number(fraction, clients, count
         ({"privatise": fl.CentralDP(), "schedule": fl.BufferedAsync(size=2)}, fl.BufferedAsync),
         ({"encode": fl.SecureAggregation(), "aggregate": fl.Median()}, fl.SecureAggregation),
         ({"encode": fl.TopK(), "method": fl.FedNova()}, fl.Uncompressed),
+        ({"method": fl.FedBuff(), "privatise": fl.CentralDP()}, fl.Synchronous),
+        ({"schedule": {"part": "BufferedAsync", "dropout": 0.1}}, fl.Synchronous),
+        ({"schedule": "Synchronus"}, fl.Synchronous),
+        ({"encode": None}, fl.Uncompressed),
+        ({"privatise": "dp"}, fl.CentralDP),
         ({"privatise": "correlated_noise", "schedule__sampler": fl.PoissonSampler(0.5)}, fl.PoissonSampler),
     ],
 )
@@ -369,6 +376,18 @@ def test_the_lab_varies_a_setting_under_any_name(tmp_path, name, path, values):
     asyncio.run(lab.wait())
     trained = [fl.open_run(spec.parent).experiment for spec in tmp_path.rglob("spec.json")]
     assert {*values} <= {value_at(e, path) for e in trained}
+    lab.close()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("key", sorted({*AXES.values()}))
+def test_the_lab_varies_each_control_over_values_that_it_would_propose(tmp_path, key):
+    lab = fl.Lab(PRIVATE.changed(rounds=1), out=tmp_path)
+    values = [*proposed_axis(lab._state.settings, key).values][:2]
+    lab.vary(key, values, seeds=1)
+    asyncio.run(lab.wait())
+    assert [*lab._state.selected_curves.axis.values] == values
+    assert [*tmp_path.rglob("spec.json")]
     lab.close()
 
 

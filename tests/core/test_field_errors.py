@@ -4,6 +4,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec import synonyms
+from fedlab_widgets.core.spec.part import lookup
 
 
 @pytest.mark.parametrize(("make", "words"), [
@@ -32,4 +33,4 @@ def test_every_suggested_setting_recipe_and_part_exists():
         assert isinstance(eval(f"fl.Experiment({setting})", {"fl": fl}), fl.Experiment)
         assert not recipe or fl.recipe(recipe).name == recipe
     for slot, names in synonyms._PART_NAMES.items():
-        assert names.keys() <= fl.catalogue(slot).keys()
+        assert all(lookup(slot, name).slot == slot for name in names)

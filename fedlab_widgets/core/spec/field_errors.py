@@ -12,6 +12,7 @@ from pydantic.fields import FieldInfo
 
 from .aliases import TABLE, fields_with_slots, public_field, public_name
 from .auto import declared_default
+from .message_names import shown_key
 from .synonyms import keyword_hint, paths_called
 
 WORDS = {int: "an integer", float: "a number", bool: "true or false", str: "a string"}
@@ -88,10 +89,12 @@ def sentence(cls: type[BaseModel], name: str | None, line: dict, shelf: dict[str
 
 def _hint(cls: type[BaseModel], name: str, value: object, shelf: dict[str, type[BaseModel]]) -> str:
     """Where a field that is not there may have been meant."""
-    slot, owners = getattr(cls, "slot", ""), [other for other, owner in shelf.items() if name in owner.model_fields]
+    slot = getattr(cls, "slot", "")
+    owners = [shown_key(key, owner) for key, owner in shelf.items() if name in owner.model_fields]
     own = fields_with_slots(cls)
-    elsewhere = bool(slot or "local" in own) and f"{slot}.{name}" not in paths_called(name)
-    has_advice = any(name in names.split() for names in TABLE["advice"])
+    is_listed = f"{slot}.{name}" in TABLE["keywords"]   # advice would then lead back to this very path
+    elsewhere = bool(slot or "local" in own) and f"{slot}.{name}" not in paths_called(name) and not is_listed
+    has_advice = any(name in names.split() for names in TABLE["advice"]) and not is_listed
     if hint := keyword_hint(name, value, own, has_advice or elsewhere and not owners):
         return hint
     arguments = [public_field(cls, name) for name in getattr(cls, "_arguments", cls.model_fields.copy)()]

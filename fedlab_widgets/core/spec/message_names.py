@@ -20,12 +20,16 @@ def with_public_names(text: str) -> str:
     return _SETTING.sub(_renamed, text)
 
 
+def shown_key(key: str, cls: type) -> str:
+    """What a message calls the part that has this key: its public name, unless the key is recognised as that."""
+    is_renamed = cls.__name__.lower() in _RENAMED and public_name(cls) != cls.__name__  # not so a user's own part
+    return public_name(cls) if is_renamed else key
+
+
 def _renamed(found: re.Match[str]) -> str:
     if found["key"].replace("_", "") not in _RENAMED:
         return found[0]
     from .part import find_part  # which imports this module
 
     cls = find_part(found["slot"], found["key"])
-    if cls is None or public_name(cls) == cls.__name__:  # a user's own part may have the key
-        return found[0]
-    return f"{found['slot']}{found['link']}{public_name(cls)}"
+    return f"{found['slot']}{found['link']}{shown_key(found['key'], cls)}" if cls else found[0]

@@ -49,6 +49,7 @@ from .auto import auto_names, set_auto
 from .data_fields import shown
 from .field_errors import field_at, sentence
 from .listed_names import names_for_users, public_members
+from .message_names import shown_key
 from .plain_signature import spec_signature
 from .problem import Problem
 from .saved_spec import BUILT_IN, SavedSpec
@@ -575,8 +576,8 @@ def _shelf(slot: str) -> dict[str, type[Part]]:
 
 def _choices(slot: str) -> list[str]:
     """The names to offer in an error: a wrapper of a user's object cannot be chosen by name."""
-    return sorted(name for name, cls in _shelf(slot).items()
-                  if "code_sha256" not in cls.model_fields and not getattr(cls, "is_hook", False))
+    return sorted((shown_key(name, cls) for name, cls in _shelf(slot).items()
+                   if "code_sha256" not in cls.model_fields and not getattr(cls, "is_hook", False)), key=str.lower)
 
 
 def lookup(slot: str, name: Any) -> type[Part]:
@@ -588,12 +589,12 @@ def lookup(slot: str, name: Any) -> type[Part]:
     if found is None:
         found = _under_alias(slot, key)
     if found is None:
-        shelf = _choices(slot)
+        shelf = {choice.lower(): choice for choice in _choices(slot)}
         near = difflib.get_close_matches(key, shelf, 1, cutoff=0.7)   # at the default, "fedavg" is close to "flag"
-        hint = part_hint(slot, key) or (f"did you mean {near[0]!r}?" if near else "for a published method use "
+        hint = part_hint(slot, key) or (f"did you mean {shelf[near[0]]!r}?" if near else "for a published method use "
                                         "fl.recipe(name), and define a custom part before naming it, with @fl.part")
         raise PydanticCustomError("worded", "must be one of {names}; {hint}",
-                                  {"names": ", ".join(sorted(shelf)), "hint": hint})
+                                  {"names": ", ".join(shelf.values()), "hint": hint})
     return found
 
 

@@ -88,7 +88,7 @@ def _unmask(codec: SecureSum, uploads: Iterator[Upload], ctx: RoundContext) -> I
         return
     if (opened := _session(codec, ctx).opened(total, cohort.ids)) is None:
         ctx.warn(f"{len(cohort):,} of {cohort.invited:,} clients participated, too few to unmask the sum; secure "
-                 "aggregation reveals nothing, and their updates are discarded")
+                 "aggregation reveals nothing, and their updates are discarded; let more clients participate")
         return
     like = upload.payload.tensors["type"][:1]
     summed = upload.decode({"sum": opened[None].to(like.device), "type": like})

@@ -14,6 +14,6 @@ def check_count(count: Any) -> None:
     """A float is refused even if it is whole, since 1.0 is more likely to mean all clients than one."""
     if isinstance(count, bool) or not isinstance(count, Integral) or count < 1:
         raise BadInput(
-            f"{PER_ROUND} = {count!r:.40} must be a number of clients, as an integer of at least 1; for all clients, "
-            "use the sampler fl.AllClients()"
+            f"{PER_ROUND} = {count!r:.40} must be a number of clients, as an integer of at least 1; for a share of "
+            "the clients use fraction_fit, and for all the sampler fl.AllClients()"
         )

@@ -173,8 +173,9 @@ class Search(anywidget.AnyWidget):
             found = read(current)
         except Conflict as conflict:
             self._offer({label: partial(self._apply, wish, before, current) for label, wish in conflict.choices})
+            reason = labels.capitalised(in_menu_words(conflict.reason, current))
             return _paragraph(translate("These settings cannot be combined. Choose what to keep:"), wrong=True) + (
-                f"<p class=fl-search-note>{escape(in_menu_words(conflict.reason, current))}.</p>")
+                f"<p class=fl-search-note>{escape(reason)}.</p>")
         return self._apply(found, before, current)
 
     def _apply(self, found: Wish, before: Choices, current: Experiment) -> str:

@@ -4,6 +4,7 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.spec.problem import Problem
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.execution.executors import Stacked
@@ -11,10 +12,10 @@ from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 
 
-def plan(distribute):
+def plan(distribute, **settings):
     x = torch.linspace(-1, 1, 200).view(40, 5).numpy()
     e = fl.Experiment(task=fl.from_arrays(x, [0, 1, 1, 0] * 10, name="forty"), net=fl.Logistic(), name="keep",
-                      partition=fl.IID(clients=2), local=fl.SGD(steps=2, batch=4), distribute=distribute)
+                      partition=fl.IID(clients=2), local=fl.SGD(steps=2, batch=4), distribute=distribute, **settings)
     return prepare(e, world_of(e, torch.device("cpu")))
 
 
@@ -24,6 +25,13 @@ def test_broadcast_shows_everyone_the_same_row():
     assert start.shape == (3, 32) and start.stride(0) == 0 and torch.equal(start[2], begin(p).model)
     # 5 * 2 weights and 2 biases of 4 bytes; the 20 columns of padding are not paid for.
     assert p.world.sent.width == 12 and p.experiment.distribute.price(p.world) == 48
+
+
+@pytest.mark.parametrize("mechanism", [fl.CentralDP(), fl.LocalDP()])
+@pytest.mark.parametrize("layers, warns", [("*", True), ("*bias", False)])
+def test_a_mechanism_warns_if_no_update_is_sent(mechanism, layers, warns):
+    notes = plan(fl.LocalLayers(layers=[layers]), privatise=mechanism).notes
+    assert any(isinstance(note, Problem) and note.paths == ("privatise",) for note in notes) == warns
 
 
 def test_kept_layers_stay_at_home():
