@@ -18,7 +18,7 @@ from fedlab_widgets.core.spec.problem import Problem
 from fedlab_widgets.engine.plan import examined
 from fedlab_widgets.experiments.paths import value_at
 from fedlab_widgets.widgets.state.curves.proposals import proposed_axis
-from fedlab_widgets.widgets.state.settings.main_controls import AXES
+from fedlab_widgets.widgets.state.settings.main_controls import AXES, CONTROLS
 
 from ..api.constructor_stubs import aliases_of, american
 
@@ -218,6 +218,19 @@ def test_a_users_part_with_a_built_in_key_keeps_its_name_in_a_refusal():
     assert "gaussian" in words and "CentralDP" not in words
 
 
+def test_the_name_of_every_class_selects_it():
+    for slot, shelf in fl.catalogue().items():
+        for cls in shelf.values():
+            if getattr(fl, public_name(cls), None) is cls:
+                assert lookup(slot, public_name(cls)) is cls
+
+    @fl.part
+    class TopK(fl.TopK):
+        pass
+
+    assert type(QUICK.changed(encode="TopK").encode) is TopK
+
+
 def test_a_seed_for_the_run_is_the_experiments(tmp_path):
     assert fl.run(QUICK, tmp_path / "run", seed=7, progress=False).experiment == QUICK.changed(seed=7)
 
@@ -350,12 +363,39 @@ def test_the_participation_control_keeps_a_sampler_that_has_a_share(tmp_path, sa
     lab.close()
 
 
+def test_a_control_is_that_of_its_key(tmp_path):
+    lab = fl.Lab(PRIVATE, out=tmp_path)
+    for key in CONTROLS.keys() - {"device"}:
+        assert [*lab.control(key).cells[0]] == [key]
+    lab.control("privatise").value = ""
+    assert not lab.experiment.local.protected_unit
+    lab.close()
+
+
+def test_an_axis_takes_the_names_of_classes_and_proposes_no_more_clients_than_there_are(tmp_path):
+    lab = fl.Lab(QUICK.changed(clients_per_round=2), out=tmp_path)
+    attacks = proposed_axis(lab._state.settings, "attack").with_values(["SignFlip"])
+    assert [*attacks.values.values()] == [fl.SignFlip.name]
+    assert [*proposed_axis(lab._state.settings, "clients_per_round").values.values()] == [1, 2, 3, 4]
+    lab.close()
+
+
+@pytest.mark.parametrize("value", [0.5, 50])
+def test_the_advice_for_a_participation_gives_that_share(value):
+    with pytest.raises(fl.BadInput) as refusal:
+        QUICK.changed(participation=value)
+    advised = eval(re.search(r"experiment\.changed\(.*?\)", str(refusal.value))[0], {"experiment": QUICK})
+    assert advised.participation(4).sampled == 2
+
+
 def test_the_lab_refuses_to_vary_a_number_beyond_its_range(tmp_path):
     lab = fl.Lab(QUICK.changed(fraction_fit=0.5), out=tmp_path)
     cases = {"fraction_fit": [0.5, 20], "lr": iter([-1, 0.1]), "clients_per_round": [1, 2], "rounds": [0, 2]}
     for name, values in cases.items():
         with pytest.raises(fl.BadInput):
             lab.vary(name, values)
+    with pytest.raises(fl.BadInput):
+        lab.vary([0.1, 0.2])
     assert not lab.sweeps
     lab.close()
 

@@ -599,8 +599,10 @@ def lookup(slot: str, name: Any) -> type[Part]:
 
 
 def _under_alias(slot: str, key: str) -> type[Part] | None:
-    """The built-in part that has this public name, as in "central_dp", or this name in American spelling."""
+    """The part under its class name ("TopK"), its public name ("central_dp"), or its name in American spelling."""
     for name, entry in index.SLOTS.get(slot, {}).items():
+        if entry.class_name.lower() == key:
+            return find_part(slot, name)   # the user's, if a class of theirs has taken the name
         if PUBLIC_NAMES.get(entry.class_name, "").lower() == key.replace("_", "") or name == our_spelling(key):
             return _built_in(slot, name)
     return None

@@ -17,6 +17,7 @@ _METHODS, _PART_NAMES = _TABLE["methods"], _TABLE["part_names"]
 # Our value as code, for the keywords whose value means something else there.
 _VALUES: dict[str, Callable[[Any], str]] = {
     "train_size": lambda share: f"{1 - share:g}",
+    "participation": lambda share: f"{share / 100 if share > 1 else share:g}",   # the lab's control is in percent
     "verbose": lambda level: str(bool(level)),
     "num_clients_to_keep": lambda count: str(max(count, 1)),
     "betas": lambda pair: f"{pair[0]}, beta2={pair[1]}",

@@ -32,7 +32,7 @@ class Control(SetupPanel):
         if isinstance(setting, str) and setting not in CONTROLS:
             setting = our_path(rooted(setting), [e])
         found = lesson_controls(e, [setting], controls(e, None)) if isinstance(setting, str) else {}
-        key = next((key for key, each in found.items() if setting in (key, each.path)), "")
+        key = next(iter(_named(found, setting)), "")
         if not key:
             raise unknown_setting(e, "setting", setting, [key for key in CONTROLS if key != "device"])
         if any(within(found[key].path, fixed) for fixed in lab.settings.fixed):
@@ -43,12 +43,12 @@ class Control(SetupPanel):
         lab.observe(self._announce, "changes")
 
     def _own_controls(self, e: Experiment, usual: dict[str, ControlState]) -> dict[str, ControlState]:
-        return {key: each for key, each in super()._own_controls(e, usual).items() if self._setting in (key, each.path)}
+        return _named(super()._own_controls(e, usual), self._setting)
 
     def _current(self) -> tuple[str, ControlState] | None:
         e = self._settings.experiment
-        found = lesson_controls(e, [self._setting], controls(e, client_count(e))).items()
-        return next(((key, each) for key, each in found if self._setting in (key, each.path)), None)
+        found = lesson_controls(e, [self._setting], controls(e, client_count(e)))
+        return next(iter(_named(found, self._setting).items()), None)
 
     def _read(self) -> Any:
         current = self._current()
@@ -68,3 +68,9 @@ class Control(SetupPanel):
         if old != self._announced:
             with self._lab.reporting():
                 announce(self, "value", old, self._announced)
+
+
+def _named(found: dict[str, ControlState], setting: str) -> dict[str, ControlState]:
+    """The control with this key, or else those with this path. Keys come first: three menus edit "privatise"."""
+    by_key = {key: each for key, each in found.items() if key == setting}
+    return by_key or {key: each for key, each in found.items() if each.path == setting}

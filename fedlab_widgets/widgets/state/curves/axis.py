@@ -81,7 +81,8 @@ class Axis:
         return [number for word in words for number in ([word] if is_ambiguous(word) else word.split(","))]
 
     def _entry(self, word: str) -> str:
-        known = {value: name for name, value in self.entries.items()}
+        known = {value.replace("_", ""): name for name, value in self.entries.items()}  # as in "SignFlip"
+        known |= {value: name for name, value in self.entries.items()}
         known |= {name.casefold(): name for name in self.entries}
         if name := known.get(word.casefold(), known.get(word)):
             return name

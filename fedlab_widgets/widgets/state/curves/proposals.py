@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from ....core.errors import BadInput
 from ....core.language import translate
-from ....experiments.path_aliases import SAMPLING, our_path, rooted
+from ....experiments.path_aliases import our_path, rooted
 from ....experiments.paths import value_at, within
 from ..settings.client_roles import client_count
 from ..settings.featured import featured
@@ -25,21 +25,18 @@ FEWEST_SAMPLES = 10  # of the average client, for a proposed number of clients
 def proposed_axis(settings: Settings, name: str) -> Axis:
     """The axis for a control's key or label, or for the path of a number. Raises BadInput if it cannot be varied."""
     e, shown = settings.experiment, shown_controls(settings.experiment)
+    if not isinstance(name, str):
+        raise unknown_setting(e, "control", name, [*AXES])
     labels = {key: shown[key].label or translate(CONTROLS[key][0]) for key in AXES}
     keys = {label.casefold(): key for key, label in labels.items()}
     keys |= {shown[key].path: key for key in ("clients", "parameter", "epochs") if shown[key].path}
     numbers = {number_label(e, path).casefold(): path for path in numbers_of(e)}
-    key = name if name in AXES else (numbers | keys).get(str(name).casefold())
+    key = name if name in AXES else (numbers | keys).get(name.casefold())
     if key is None:
         path = our_path(rooted(name), [e])
         key = keys.get(path, path)
     key = AXES.get(key, key)
-    if key not in AXES and not (isinstance(key, str) and is_number(e, key)):
-        if isinstance(name, str) and rooted(name) in SAMPLING:
-            raise BadInput(
-                f"control = {name!r} is not set in this experiment; vary 'participation', in %, or open the lab with "
-                f"experiment.changed({name}=...)"
-            )
+    if key not in AXES and not is_number(e, key):
         raise unknown_setting(e, "control", name, [*AXES])
     path = shown[key].path if key in AXES else key
     if key == "seed":

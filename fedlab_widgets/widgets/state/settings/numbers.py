@@ -15,8 +15,10 @@ from ....core.spec.part import Spec
 from ....core.user_code.user_function import UserFunction
 from ....experiments.experiment import Experiment
 from ....experiments.labels import path_label
+from ....experiments.path_aliases import SAMPLING, rooted
 from ....experiments.paths import has_path, value_at
 from ....experiments.supplied import hidden_fields
+from ....parts.schedule.clients_per_round import PER_ROUND
 from ...kit import field_texts
 from ...kit.field_types import members
 
@@ -63,6 +65,12 @@ def number_label(e: Experiment, path: str) -> str:
 
 def unknown_setting(e: Experiment, argument: str, path: Any, keys: Sequence[str]) -> BadInput:
     """The error for what is neither the key of a control nor the path of a number."""
+    for keyword, (at, _) in SAMPLING.items():
+        if rooted(path) in (keyword, at):
+            return BadInput(
+                f"{argument} = {keyword!r} is not set in this experiment; use 'participation', in %, or open the lab "
+                f"with experiment.changed({keyword}=...)"
+            )
     near = get_close_matches(str(path), [*keys, *numbers_of(e)], 1)
     advice = f"did you mean {near[0]!r}?" if near else f"use a path such as 'local.lr', or one of {', '.join(keys)}"
     return BadInput(f"{argument} = {path!r:.60} is not a control or a number of this experiment; {advice}")
@@ -79,6 +87,8 @@ def stops_of(e: Experiment, path: str, start: Experiment) -> tuple[float, ...]:
         for name in _LIMITS
         if hasattr(each, name)
     }
+    if path == SAMPLING[PER_ROUND][0] and e.stated_clients:  # every larger number selects all clients
+        bounds["le"] = max(e.stated_clients, anchor)
     low, high = bounds.get("ge", bounds.get("gt", -math.inf)), bounds.get("le", bounds.get("lt", math.inf))
     stops: Sequence[float]
     if is_whole(e, path):
