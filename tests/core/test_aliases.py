@@ -372,11 +372,25 @@ def test_a_control_is_that_of_its_key(tmp_path):
     lab.close()
 
 
-def test_an_axis_takes_the_names_of_classes_and_proposes_no_more_clients_than_there_are(tmp_path):
-    lab = fl.Lab(QUICK.changed(clients_per_round=2), out=tmp_path)
+def test_an_axis_takes_the_names_of_classes(tmp_path):
+    lab = fl.Lab(QUICK, out=tmp_path)
     attacks = proposed_axis(lab._state.settings, "attack").with_values(["SignFlip"])
     assert [*attacks.values.values()] == [fl.SignFlip.name]
-    assert [*proposed_axis(lab._state.settings, "clients_per_round").values.values()] == [1, 2, 3, 4]
+    lab.close()
+
+
+@pytest.mark.parametrize(
+    "experiment, eligible",
+    [
+        (QUICK, 4),
+        (QUICK.changed(clients=10, schedule__unseen=0.5), 5),
+        (fl.Experiment(task=fl.from_frame(FRAME.assign(site=[*"pqrst"] * 8), "out", client="site")), 5),
+    ],
+)
+def test_the_lab_proposes_no_more_clients_per_round_than_are_eligible(tmp_path, experiment, eligible):
+    lab = fl.Lab(experiment.changed(clients_per_round=2), out=tmp_path)
+    proposed = proposed_axis(lab._state.settings, "clients_per_round").values.values()
+    assert [*proposed] == [*range(1, eligible + 1)]
     lab.close()
 
 
@@ -422,12 +436,14 @@ def test_the_lab_varies_a_setting_under_any_name(tmp_path, name, path, values):
 @pytest.mark.slow
 @pytest.mark.parametrize("key", sorted({*AXES.values()}))
 def test_the_lab_varies_each_control_over_values_that_it_would_propose(tmp_path, key):
-    lab = fl.Lab(PRIVATE.changed(rounds=1), out=tmp_path)
+    with_groups = QUICK.changed(task=fl.from_frame(FRAME, "out", sensitive="g"))
+    lab = fl.Lab((with_groups if key == "fairness" else PRIVATE).changed(rounds=1), out=tmp_path)
     values = [*proposed_axis(lab._state.settings, key).values][:2]
     lab.vary(key, values, seeds=1)
     asyncio.run(lab.wait())
     assert [*lab._state.selected_curves.axis.values] == values
-    assert [*tmp_path.rglob("spec.json")]
+    trained = {fl.open_run(spec.parent).experiment.to_json() for spec in tmp_path.rglob("spec.json")}
+    assert len(trained) == 2
     lab.close()
 
 

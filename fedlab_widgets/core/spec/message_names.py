@@ -21,8 +21,11 @@ def with_public_names(text: str) -> str:
 
 
 def shown_key(key: str, cls: type) -> str:
-    """What a message calls the part that has this key: its public name, unless the key is recognised as that."""
-    is_renamed = cls.__name__.lower() in _RENAMED and public_name(cls) != cls.__name__  # not so a user's own part
+    """What a message calls a part: its public name if that differs from its key, and otherwise the key.
+
+    A user's own part always keeps its key, even if a renamed built-in part has the same one.
+    """
+    is_renamed = cls.__name__.lower() in _RENAMED and public_name(cls) != cls.__name__
     return public_name(cls) if is_renamed else key
 
 

@@ -71,6 +71,9 @@ class Control(SetupPanel):
 
 
 def _named(found: dict[str, ControlState], setting: str) -> dict[str, ControlState]:
-    """The control with this key, or else those with this path. Keys come first: three menus edit "privatise"."""
+    """The control with this key, or else those with this path.
+
+    Keys come first, because the menus Privacy, Protect and Trust can all have the path "privatise".
+    """
     by_key = {key: each for key, each in found.items() if key == setting}
     return by_key or {key: each for key, each in found.items() if each.path == setting}
