@@ -30,6 +30,7 @@ from ...core.spec.problem import Problem
 from ...core.user_code.outside_state import ADVICE
 from ...experiments.supplied import is_supplied
 from ...parts.fairness.releases import demands_of, ledger_of, releases_of
+from ...parts.net.base import Net
 from ...parts.partition.natural import Natural
 from ...parts.schedule.planned_rounds import planned_rounds
 from ...parts.task.preprocessing import data_dependent_steps, statistics_fix
@@ -211,7 +212,7 @@ def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
         yield _public(steps["item catalogue"])
     if is_supplied(e.task) and (count := e.net.public_rows + e.local.common_rows):
         yield _public(f"up to {count:,} training samples, which are set aside and used without noise")
-    nets: list[Any] = [part for _, part in paths_in(e) if part.slot == "net"]
+    nets = [part for part in parts_in(e) if isinstance(part, Net)]
     yield from (_public(net._fitted_to_clients) for net in nets if net._fitted_to_clients)
     given = [f"{path}.{name}" for path, part in paths_in(e) if part.slot not in ("task", "partition", "evaluate")
              for name, field in type(part).model_fields.items()
