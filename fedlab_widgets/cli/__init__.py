@@ -419,7 +419,7 @@ def table_of(path: str, roles: dict[str, str]):
         there = ", ".join(map(str, list(read_table(path).columns)[:12]))
         raise BadInput(f"{path} is a table, so a target column is required: fedlab run {path} --outcome COLUMN, one of "
                        f"{there}; or upload it in the lab (fedlab lab)")
-    return from_file(path, **roles, keep_rows=True)
+    return from_file(path, **roles)
 
 
 def read(what: str, sets: list[str], rounds: str | None, roles: dict[str, str] | None = None):

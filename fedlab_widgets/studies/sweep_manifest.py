@@ -18,6 +18,7 @@ from ..core.errors import BadInput
 from ..core.spec.guarantee import with_trust
 from ..core.text import listed
 from ..experiments.experiment import Experiment
+from ..parts.task.arrays import STORAGE
 from ..runs.notices import topic
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.run import MANIFEST, Run
@@ -177,7 +178,8 @@ def holds_run(folder: Path) -> bool:
 
 
 def flattened(value: Any, path: str = "") -> dict[str, Any]:
-    """The JSON of a spec by dotted path. The path of a part has its name."""
+    """The JSON of a spec by dotted path. The path of a part has its name. Where samples are kept is left out."""
     if not isinstance(value, dict):
         return {path.removesuffix(".part")[1:]: value}
-    return {at: leaf for name, inner in value.items() for at, leaf in flattened(inner, f"{path}.{name}").items()}
+    fields = {name: inner for name, inner in value.items() if path != ".task" or name not in STORAGE}
+    return {at: leaf for name, inner in fields.items() for at, leaf in flattened(inner, f"{path}.{name}").items()}

@@ -232,7 +232,7 @@ import numpy as np, fedlab_widgets as fl
 rng = np.random.default_rng(0)
 X = rng.normal(size=(300, 5)).astype(np.float32)
 task = fl.from_arrays(X, (X[:, 0] > 0).astype(int), group=(X[:, 1] > 0).astype(int), client=np.arange(300) % 3,
-                      name="own")
+                      name="own", keep_rows=True)
 """
 RESUME = """
 import sys, fedlab_widgets as fl

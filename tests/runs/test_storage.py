@@ -35,7 +35,7 @@ class GrowingState(fl.Method):
 
 
 def experiment(x=X, **changes):
-    return fl.Experiment(**{"task": fl.from_arrays(x, X[:, 0] > 0), "partition": fl.IID(clients=4),
+    return fl.Experiment(**{"task": fl.from_arrays(x, X[:, 0] > 0, keep_rows=True), "partition": fl.IID(clients=4),
                             "net": fl.Logistic(), "local": fl.SGD(epochs=1), "rounds": 3} | changes)
 
 

@@ -32,7 +32,7 @@ def from_arrays(
     client: Any = None,
     name: str = UNTITLED,
     favourable: Any = None,
-    keep_rows: bool = True,
+    keep_rows: bool | None = None,
     *,
     test: Any = None,
     validation: Any = 0.2,
@@ -65,8 +65,9 @@ def from_arrays(
         client: The client of each sample, shape [n]. If given, these are the experiment's clients.
         name: Display name of the dataset. It affects no result.
         favourable: The class that fairness metrics count as positive; by default the second of two.
-        keep_rows: Save a copy of the data in run folders if it is under 50 MB. Without a copy, resuming in another
-            process needs the same arrays again. It does not change the fingerprint.
+        keep_rows: True saves a copy of the data in run folders if it is under 50 MB. By default none is saved, so
+            resuming in another process needs the same arrays again. False also keeps the features of `fl.Pretrained`
+            out of your cache folder.
         test: `(X, y)`, `(X, y, group)`, X if there is no y, a boolean mask, or the fraction to split off (default 0.2).
             For results by client, end the tuple with each sample's client, or give `{client: (X, y)}`.
         validation: The fraction of each client's samples that is held out (may be 0), or samples as for `test`.

@@ -1,5 +1,5 @@
-"""A task on the user's own arrays. The spec names and fingerprints them; the rows stay in this process (and, when that
-is wanted and they are small, in the run folder)."""
+"""A task on the user's own arrays. The spec names and fingerprints them; the rows stay in this process (and, with
+`keep_rows=True`, in the run folder)."""
 
 from __future__ import annotations
 
@@ -34,6 +34,7 @@ from .supervised import Supervised
 
 SCHEMAS: dict[str, dict] = {}   # of the tasks that were made from tables, by fingerprint; see `table_schema`
 SPLIT_KEYS = ("times", "ids", "held_out", HASHES)
+STORAGE = ("keep_rows", "memory_only")   # fields that change no result
 UNTITLED = "my data"
 
 
@@ -64,7 +65,8 @@ class Arrays(Supervised):
     appended: int = Field(0, ge=0, description="number of samples in a separate test set, which are stored last")
     used: str = Field("", repr=False, description="which rows of a frame became samples, if some were dropped")
     integer_inputs: bool = Field(False, description="whether the features were given as integers")
-    keep_rows: bool = Field(True, description="save a copy of the data in run folders if it is under 50 MB")
+    keep_rows: bool | None = Field(None, description="True copies data of up to 50 MB into run folders; False also "
+                                                     "keeps a backbone's features off the disk")
     made_by: str = Field("fl.from_arrays with the same arrays", description="the call that recreates the task")
     ids_of_copies: bool = Field(False, title="IDs of copies", json_schema_extra=OMIT_DEFAULT,
                                 description="whether the IDs mark only equal samples, as with split_by_id=True")
@@ -196,7 +198,7 @@ class Arrays(Supervised):
 
     @property
     def caches_features(self) -> bool:
-        return self.keep_rows or self.image_file_schema is not None and not self.memory_only
+        return self.keep_rows is not False or self.image_file_schema is not None and not self.memory_only
 
     def external_files(self) -> dict[str, str]:
         """The fingerprints of what the task's own omits: any original images, and IDs whose hashes decide."""
@@ -265,7 +267,7 @@ class Arrays(Supervised):
         return f"the dataset “{self.title}” ({' × '.join(map(str, self.shape))}, SHA-256 {self.sha256[:12]}…)"
 
 
-def task_of(rows: dict[str, np.ndarray], names: dict[str, tuple[str, ...]], title: str, keep_rows: bool,
+def task_of(rows: dict[str, np.ndarray], names: dict[str, tuple[str, ...]], title: str, keep_rows: bool | None,
             favourable: int | None = None, groups: tuple[str, ...] = ("all",), **fields: Any) -> Arrays:
     """The task on rows whose labels, groups and clients are numbers, each the place of its name; see `Arrays.load`."""
     return Arrays(title=title, sha256=kept(rows, names, title), shape=rows["x"].shape, labels=names["y"], groups=groups,
@@ -325,6 +327,13 @@ def same_data(task: Any, fingerprint: str) -> bool:
     """Whether a stored run with this fingerprint was trained on the task's input, by this version or an earlier one."""
     return isinstance(task, Arrays) and (
         task.sha256 == fingerprint or task.sha256 in ROWS and fingerprint in ROWS[task.sha256].earlier())
+
+
+def kept_like(task: Any, other: Any) -> Any:
+    """The task, but keeping its samples and features where another does, so that the two can be compared."""
+    if not (isinstance(task, Arrays) and isinstance(other, Arrays)):
+        return task
+    return task.model_copy(update={name: getattr(other, name) for name in STORAGE})
 
 
 def earlier_read_as(task: Arrays, read: Callable[[], str]) -> None:

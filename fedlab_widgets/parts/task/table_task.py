@@ -32,7 +32,7 @@ class Arguments:
     """
 
     name: str
-    keep_rows: bool
+    keep_rows: bool | None
     splitting: Splitting
     options: Options
     favourable: Any = None

@@ -108,7 +108,7 @@ class Texts(TextTask, arrays.Arrays):
                 f"tokens of {self.tokenizer}, SHA-256 {self.sha256[:12]}…), {goal}")
 
 
-def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep_rows: bool, test: Any,
+def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep_rows: bool | None, test: Any,
                    validation: Any, context: int | None, encoding: str | None = None, names: Any = None,
                    end_token: bool = False, favourable: Any = None, scale_targets: bool | None = None,
                    **for_labels: Any) -> Texts:
@@ -177,8 +177,8 @@ def _reusable(value: Any) -> Any:
 
 
 @keyword_hints("group", "favourable", "loss", "metrics", "positive", "split_by_time", "split_by_id")
-def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "my texts", keep_rows: bool = True, *,
-               tokenizer: str | os.PathLike[str] | None = None, responses: Any = None,
+def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "my texts",
+               keep_rows: bool | None = None, *, tokenizer: str | os.PathLike[str] | None = None, responses: Any = None,
                column: str | Sequence[str] | None = None, context: int | None = None, test: Any = None,
                validation: Any = 0.2, **options: Any) -> arrays.Arrays:
     """Create a task from texts: language modelling, instruction tuning or sequence classification.
@@ -211,7 +211,7 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
         labels: One target per text, the name of their column, or a list of columns, as for `outcome` in `from_frame`.
         client: The client of each text, or the name of their column; by default the column "client".
         name: Display name of the dataset.
-        keep_rows: Save a copy of the data in run folders, as in `from_arrays`.
+        keep_rows: Whether to save a copy of the data in run folders, as in `from_arrays`.
         tokenizer: The hub name or folder of the model that will be trained.
         responses: One response per prompt, or the name of their column; by default a column such as "completion" or
             "answer" beside one such as "prompt" or "question". False trains on the prompts as plain texts.

@@ -21,6 +21,7 @@ from ...experiments.paths import differences, has_path, paths_of, value_at
 from ...experiments.privacy_choice import without_dp_sgd
 from ...experiments.shared_numbers import shared_numbers
 from ...experiments.supplied import hidden_fields
+from ...parts.task.arrays import kept_like
 from ..report.run_names import method_name_of
 
 # Fields that stay when their part is replaced, so that a change of one is a choice of its own.
@@ -144,6 +145,8 @@ def _of_slots(before: Experiment, after: Experiment, first: Separated, second: S
                     yield change
         elif slot == "partition":  # pooling belongs to the method
             yield from _of_value(slot, old.partition, new.partition)
+        elif slot == "task":
+            yield from _of_value(slot, kept_like(before.task, after.task), after.task)
         elif slot != "name":
             yield from _of_value(slot, getattr(before, slot), getattr(after, slot))
 

@@ -19,6 +19,7 @@ from ...core.user_code.captured_values import CONSTANT, Value, captured_values
 from ...core.user_code.user_objects import code_versions, map_objects
 from ...experiments.experiment import Experiment
 from ...experiments.supplied import settings_of
+from ...parts.task.arrays import kept_like
 from .folder_lock import write_shared
 from .run_folder import SPEC
 from .stored_run import StoredRun
@@ -175,11 +176,9 @@ def same_settings(stored: Experiment, experiment: Experiment) -> bool:
 def _tested_like(stored: Experiment, experiment: Experiment) -> Experiment:
     """A run that always tested its personalised models, as was once the default, also has their results at the end.
 
-    Where features are kept changes no result, and earlier versions did not record it.
+    Where samples and features are kept changes no result either.
     """
-    if "memory_only" in dict(stored.task).keys() & dict(experiment.task):
-        task = stored.task.model_copy(update={"memory_only": dict(experiment.task)["memory_only"]})
-        stored = stored.model_copy(update={"task": task})
+    stored = stored.model_copy(update={"task": kept_like(stored.task, experiment.task)})
     if (stored.evaluate.test_personalised, experiment.evaluate.test_personalised) != ("always", "end"):
         return stored
     return stored.model_copy(update={"evaluate": stored.evaluate.model_copy(update={"test_personalised": "end"})})
