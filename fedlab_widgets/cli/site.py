@@ -73,7 +73,7 @@ def serve(folder: Folder = FOLDER,
     site = Site(folder)
     if flower_user is None:
         flower_user = prepared_account()
-    typer.echo(access := isolation(site, flower_user, typer.confirm if sys.stdin.isatty() else None))
+    typer.echo(access := isolation(site, flower_user, typer.confirm if sys.stdin.isatty() else None, approve_all))
     typer.echo(f"Connecting as {site.member.name}, and again after any fault. Stop with Ctrl+C.")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with suppress(KeyboardInterrupt, typer.Abort), serving(site, flower_user, typer.echo, approve_all):

@@ -1,4 +1,4 @@
-"""A running site: the worker in this process, and a SuperNode beside it, preferably under another account."""
+"""A running site: the worker in this process, and a SuperNode beside it under another account."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 
 from ..core.errors import BadInput
+from .keys import LOOPBACK
 from .messages import MAX_BYTES
 from .node import Node
 from .programs import RelaySocket, as_user, flower, flower_environment, require_flower
@@ -19,15 +20,19 @@ from .site import Site, not_served
 from .worker import Worker
 
 
-def isolation(site: Site, user: str | None, agrees: Callable[[str], bool] | None = None) -> str:
-    """Say whether Flower can read the data. Raises BadInput if the account `user` fails to prevent it.
+def isolation(site: Site, user: str | None, agrees: Callable[[str], bool] | None = None,
+              approve_all: bool = False) -> str:
+    """Say whether Flower can read the data. Raises BadInput unless the account `user` prevents it.
 
-    If the operator `agrees`, the table's permissions are restricted first.
+    If the operator `agrees`, the table's permissions are restricted first. Only a rehearsal needs no account: its
+    coordinator is on this machine, and it approves all experiments.
     """
     data = Path(site.member.data)
     if not user:
-        return (f"WARNING: Flower runs under your account, so it CAN read {data}. A SuperNode runs any app that the "
-                "coordinator's machine sends, without approval. To prevent this, run fedlab site setup.")
+        if approve_all and site.member.address.startswith(f"{LOOPBACK}:"):
+            return f"This is a rehearsal: Flower runs under your account, and can read {data}."
+        raise BadInput(f"Flower has no account of its own, so any app that the coordinator's machine sends could read "
+                       f"{data}; run fedlab site setup and then fedlab site serve, or name an account in --flower-user")
 
     def may(flag: str, path: Path) -> bool:
         try:
