@@ -114,7 +114,8 @@ class MLflow(Tracker):
     """Log every round's metrics, and the experiment's settings as parameters, to MLflow.
 
     Each run is one MLflow run, which a resumed run continues. Inside `mlflow.start_run()` it is a child of the active
-    run. If logging fails, there is one warning and the run continues.
+    run. If logging fails, there is one warning and the run continues. MLflow's telemetry is turned off in this process,
+    unless you have set `MLFLOW_DISABLE_TELEMETRY`.
 
     Args:
         experiment: The name of the MLflow experiment, which is created if needed. By default that of the active run,
@@ -132,6 +133,7 @@ class MLflow(Tracker):
     def __init__(self, experiment: str | None = None, tracking_uri: str | None = None):
         super().__init__("mlflow")
         self.experiment, self.tracking_uri = experiment, tracking_uri
+        os.environ.setdefault("MLFLOW_DISABLE_TELEMETRY", "true")   # MLflow reads it in every call
 
     def _open(self, result: RoundResult) -> None:
         import mlflow

@@ -53,6 +53,28 @@ def logged(store, tmp_path, monkeypatch):
         [client.get_experiment_by_name(tmp_path.name).experiment_id], order_by=["attributes.start_time"])
 
 
+TELEMETRY = """import os, sys
+def offline(event, _):
+    if event in ("socket.connect", "socket.getaddrinfo"):
+        raise OSError("no network in this test")
+sys.addaudithook(offline)
+home, settings = sys.argv[1], dict(each.split("=") for each in sys.argv[2:])
+os.environ.clear()   # MLflow sends nothing under pytest or in CI
+os.environ.update(HOME=home, USERPROFILE=home, **settings)
+import mlflow.telemetry, fedlab_widgets as fl
+records = []
+mlflow.telemetry.get_telemetry_client().add_record = records.append
+e = fl.Experiment(task=fl.Points(rows=120), partition=fl.IID(clients=2), rounds=1)
+fl.run(e, on_round=fl.MLflow(tracking_uri="sqlite:///mlflow.db"), progress=False)
+print(len(records))
+"""
+
+
+def test_mlflow_sends_no_telemetry_unless_asked_even_if_it_was_imported_first(python, tmp_path):
+    assert int(python(TELEMETRY, tmp_path, cwd=tmp_path)) == 0
+    assert int(python(TELEMETRY, tmp_path, "MLFLOW_DISABLE_TELEMETRY=false", cwd=tmp_path)) > 0
+
+
 def test_tensorboard_has_each_round_once(tmp_path):
     run = recomputing(tmp_path, fl.TensorBoard())
     log = board(run.path / "tensorboard")
