@@ -100,7 +100,7 @@ class BoardControls:
             own, baselines = state.selected_run, self._offered_baselines()
             offer, idle = (None, "") if self._is_lesson else offers.change_offer(state)
             conflict = state.conflicts.find() if state.is_shown else None
-            can_restore = self._session.earlier is not None and not (history.runs or history.variations)
+            can_restore = history.unrestored is not None and not state.is_busy
             others = [each for each in history.runs if each is not own and each.last_round]
             titles = [each.axis.title for each in history.variations]
             self._board.controls = {

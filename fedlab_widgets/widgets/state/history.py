@@ -23,6 +23,7 @@ from .settings.derivation import Choices
 
 if TYPE_CHECKING:
     from .curves.variation import Variation
+    from .session import Note
 
 MAX_RUNS = 6  # that can be drawn together, each in a style of its own
 
@@ -35,6 +36,7 @@ class History:
         recent: Those that have a style to themselves, the most recently used first.
         variations: One for each figure of curves, the oldest first.
         pinned: The reference that the user has chosen.
+        unrestored: What earlier kernels have left, until it is restored.
     """
 
     def __init__(self) -> None:
@@ -42,6 +44,7 @@ class History:
         self.recent: tuple[RunEntry, ...] = ()
         self.variations: tuple[Variation, ...] = ()
         self.pinned: RunEntry | None = None
+        self.unrestored: Note | None = None
         self._places = count(1)
         self._relations: dict[tuple[int, int], Relation] = {}
 
