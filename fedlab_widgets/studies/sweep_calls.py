@@ -1,4 +1,4 @@
-"""Several calls of `sweep` in one folder, so that a later, narrower one hides no results."""
+"""Several calls of `sweep` in one folder, so that a later, narrower or untuned one hides no results."""
 
 from __future__ import annotations
 
@@ -15,9 +15,16 @@ EDITED = "was trained with another version of your code than the latest call"
 
 
 def earlier_calls(stored: Manifest | None, latest: Manifest) -> list[Manifest]:
-    """The calls in a folder that asked for runs which the latest one does not; the oldest first."""
+    """The calls in a folder that asked for runs, or for tuning, which the latest one does not; the oldest first."""
     calls = [*stored.earlier, stored.model_copy(update={"earlier": [], "agreed": {}, "text": ""})] if stored else []
-    return [call for call in calls if not (_comparable(call, latest) and call.runs <= latest.runs)]
+    return [call for call in calls if not (_comparable(call, latest) and call.runs <= latest.runs)
+            or call.tuned and not latest.tuned]
+
+
+def last_tuned_call(wanted: Manifest, path: Path) -> Manifest | None:
+    """The last call in a folder that tuned the same experiment and axes. Raises BadInput for a damaged manifest."""
+    calls = [stored, *reversed(stored.earlier)] if (stored := Manifest.read(path)) else []
+    return next((call for call in calls if call.tuned and _comparable(call, wanted)), None)
 
 
 def with_earlier_calls(latest: Manifest, path: Path) -> Manifest:
@@ -26,6 +33,8 @@ def with_earlier_calls(latest: Manifest, path: Path) -> Manifest:
     sources: dict[Names, tuple[Manifest, int]] = {}   # the last call that has a combination, and its place there
     for call in calls:
         for at, each in enumerate(call.combinations):
+            if each.names in sources and sources[each.names][0].tuned and not call.tuned:
+                continue
             if call is latest or each.folder and any((path / each.folder).glob("results-*.json")):
                 sources[each.names] = call, at
     axes = {axis: tuple(dict.fromkeys(names[i] for names in sources)) for i, axis in enumerate(latest.axes)}
@@ -35,7 +44,7 @@ def with_earlier_calls(latest: Manifest, path: Path) -> Manifest:
             known[names] = each._replace(marks=(*each.marks, EDITED))
     seeds = {seed for call in calls for seed in call.seeds
              if call is latest or any((path / f"{each.folder}/seed-{seed}").exists() for each in known.values())}
-    if len(sources) == len(latest.combinations) and len(seeds) == len(latest.seeds):
+    if all(call is latest for call, _ in sources.values()) and len(seeds) == len(latest.seeds):
         return latest
     used = [call for call in calls if any(call is source for source, _ in sources.values())]
     every = [*itertools.product(*axes.values())]

@@ -42,8 +42,8 @@ def open_sweep(folder: str | Path) -> Sweep:
 
     Returns:
         The `Sweep` of the latest call in that folder, with the further values and seeds of earlier calls on the same
-        experiment and axes. The latest call's runs that have not ended are listed in its `missing`, with a
-        warning. Example: `fl.open_sweep("runs/study").table()`.
+        experiment and axes. A call without `tune` does not replace tuned results. The latest call's runs that have not
+        ended are listed in its `missing`, with a warning. Example: `fl.open_sweep("runs/study").table()`.
 
     Raises:
         BadInput: If the folder holds no sweep, or its manifest is damaged.

@@ -29,6 +29,7 @@ from ...runs.report.run_metrics import NO_METRICS, column_of, in_order
 from ...studies.attack_success import attack_success
 from ...studies.sweep import Grid, Read, Sweep
 from ...studies.sweep_aliases import with_our_paths
+from ...studies.sweep_calls import last_tuned_call
 from ...studies.sweep_marks import described, shared_setting
 from ...studies.sweep_tuning import Search, tuned_paths
 from ..kit.explain import explained, files
@@ -79,6 +80,7 @@ class SweepPanel(w.VBox):
         device: The device, as in `fl.run`.
         workers: The number of runs that train at once, as in `fl.sweep`.
         tune: Candidates by setting, as in `fl.sweep`, like `tune_seeds`. Without it, a control tunes the learning rate.
+            It starts with the learning rates that were last tuned in the folder.
 
     Example:
         >>> import fedlab_widgets as fl
@@ -128,10 +130,14 @@ class SweepPanel(w.VBox):
         self.metric.observe(self._choose_metric, "value")
         self.kind.observe(lambda _: self._flush(), "value")
         self.table.observe(lambda _: self._tell(), "chosen")
+        was_tuned = self.tuning.take_up(last_tuned_call(grid.manifest, grid.path))
         for control in (self.tuning.tick, self.tuning.box):
             control.observe(self._choose_tuning, "value")
         _LIVE.append(self)
-        self._look()
+        if was_tuned:
+            self._choose_tuning(None)
+        else:
+            self._look()
 
     @property
     def grid(self) -> Grid:

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from numbers import Real
 from typing import Any
 
 import ipywidgets as w
+import pandas as pd
 
 from ...core.errors import BadInput
 from ...core.language import translate
+from ...studies.sweep_manifest import Manifest
 from ..kit.explain import explained
 from ..kit.field_texts import Word
 
+RATE = "local.lr"
 TUNING = Word("Each combination first trains all its candidates with separate seeds, and then uses the one "
               "with the best validation metric.",
               "Three learning rates with three tuning seeds add nine runs to each cell.",
@@ -35,7 +39,18 @@ class TuneControl(w.HBox):
         """`tune` and `tune_seeds`. Raises BadInput for text that is not a list of numbers."""
         if not self.tick.value:
             return None, self._seeds
-        return self._tune or {"local.lr": _rates(self.box.value)}, self._seeds
+        return self._tune or {RATE: _rates(self.box.value)}, self._seeds
+
+    def take_up(self, call: Manifest | None) -> bool:
+        """Show the tuning of a stored call, if it tuned only the learning rate and `tune` asks for no other."""
+        if self._tune or call is None or call.trials is None or [*call.tuned] != [RATE]:
+            return False
+        rates = [*filter(pd.notna, call.trials[RATE])]   # a method may have none
+        if not all(isinstance(rate, Real) for rate in rates):   # such as "auto", which the box does not take
+            return False
+        self.box.value, self.tick.value = ", ".join(map(str, dict.fromkeys(rates))), True
+        self._seeds = self._seeds or max(call.trials.get("n", [0])) or None
+        return True
 
     def lock(self, locked: bool) -> None:
         self.tick.disabled, self.box.disabled = locked, locked or bool(self._tune) or not self.tick.value

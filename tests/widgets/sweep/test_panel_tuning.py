@@ -63,6 +63,32 @@ def test_the_control_turns_tuning_on_and_off(tmp_path):
     assert panel.wait(60).data.equals(plain.data) and panel.sweep.trials is None
 
 
+@pytest.mark.parametrize("in_panel", [True, False])
+def test_a_new_panel_opens_with_the_stored_tuning(tmp_path, in_panel):
+    if in_panel:
+        first = fl.SweepPanel(BASE, AXES, 1, tmp_path, tune_seeds=1, workers=1)
+        first.tuning.box.value, first.tuning.tick.value = "0.001, 0.5", True
+        tuned = finished(first)
+    else:
+        tuned = fl.sweep(BASE, AXES, 1, tmp_path, tune={"local.lr": [0.001, 0.5]}, tune_seeds=1, workers=1)
+    panel = fl.SweepPanel(BASE, AXES, 1, tmp_path)
+    assert panel.wait(60).data.equals(tuned.data) and panel.tuning.arguments() == ({"local.lr": [0.001, 0.5]}, 1)
+    assert finished(panel).trials.equals(tuned.trials) and not panel.runner.trained
+
+
+def test_an_untuned_call_leaves_the_tuned_table_and_a_tuned_one_replaces_it(tmp_path):
+    def sweep(axes=AXES, **tuning):
+        return fl.sweep(BASE, axes, 1, tmp_path, tune_seeds=1, workers=1, **tuning).data.loss.tolist()
+
+    tuned = sweep(tune={"local.batch": [8, 16]})
+    plain = finished(fl.SweepPanel(BASE, AXES, 1, tmp_path)).data.loss.tolist()
+    assert plain == sweep() != tuned and fl.open_sweep(tmp_path).data.loss.tolist() == tuned
+    wider = sweep({"method": [*AXES["method"], "scaffold"]})
+    stored = fl.open_sweep(tmp_path)
+    assert stored.data.loss.tolist() == [*tuned, wider[-1]] and len(stored.trials) == 4
+    assert sweep(tune=TUNE) == fl.open_sweep(tmp_path).data.loss.tolist()[:2] != tuned
+
+
 def locking(model, loader, client, lr=0.1):
     assert not LOCK.locked()
 
