@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shutil
 import warnings
@@ -33,11 +34,12 @@ def teacher_folder(target: Path, course: Path | None = None) -> Path:
     """
     source = course or course_source()
     found = [Lesson.read(path) for path in lessons(source)]
+    written = ["solved", "notes", "slides", "questions.md", "terms.md", *(f"source/{each.path.stem}" for each in found)]
+    if taken := [name for name in written if os.path.lexists(target / name)]:
+        raise BadInput(f"{target} already contains {taken[0]}; choose another folder")
     try:
         for folder in ("solved", "notes"):
             (target / folder).mkdir(parents=True)
-    except FileExistsError:
-        raise BadInput(f"{target} already contains solved lessons or notes; choose another folder") from None
     except OSError as error:
         raise BadInput(f"{target} cannot be written ({error.strerror}); choose another folder") from None
     sheet = ["# Questions and answers"]

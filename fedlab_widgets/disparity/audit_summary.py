@@ -22,8 +22,9 @@ import numpy as np
 
 from ..core.errors import BadInput
 from ..core.spec.bibliography import expand
+from ..core.user_files import write_files
 from ..core.version import __version__
-from ..drawing.figure import PATIENCE, _font, write_files
+from ..drawing.figure import PATIENCE, _font
 from ..drawing.html_table import Cell, Row, html_table, tag
 from ..drawing.short_names import shortened
 from .reading import MEANS, Reading, bits, in_data, larger, percent, signed

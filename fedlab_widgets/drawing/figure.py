@@ -16,8 +16,8 @@ import pandas as pd
 import plotly.graph_objects as go
 
 from ..core.errors import BadInput
-from ..core.files import put_in_place, write_new
 from ..core.spec.synonyms import MemberHints
+from ..core.user_files import write_files
 from .spreadsheet import ENCODING, csv_text
 from .svg import svg
 
@@ -72,11 +72,10 @@ class Figure(MemberHints):
         return HTML(self._svg(), layout={"flex": "1 1 24rem", "min_width": "0"})
 
     def save(self, path: str | Path, width: str | float = "column") -> Path:
-        """Save the figure, and its data as a CSV file beside it. An earlier figure is replaced.
+        """Save the figure, and its data beside it: `plot.pdf` gets `plot.pdf.csv`. Saving again replaces both.
 
         PDF, SVG and PNG (300 dpi) are rendered by a local Chrome or Chromium, in about 3 seconds each. HTML needs no
-        browser to save and works offline. If a CSV file of that name belongs to no figure, it stays as it is, and the
-        data go into one that ends in `_data.csv`.
+        browser to save and works offline.
 
         Args:
             path: A file ending in .pdf, .svg, .png or .html.
@@ -86,8 +85,8 @@ class Figure(MemberHints):
             The path. Example: `run.figure("convergence").save("accuracy.pdf", width="page")`.
 
         Raises:
-            BadInput: For another suffix or width, a missing or read-only folder, or if Chrome is needed and not
-                installed.
+            BadInput: For another suffix or width, a missing or read-only folder, a CSV file of that name without its
+                figure, or if Chrome is needed and not installed.
         """
         return self._save(Path(path), _inches(width), DOTS)
 
@@ -121,21 +120,16 @@ class Figure(MemberHints):
         return path
 
     def _keep(self, path: Path, picture: bytes) -> None:
-        write_files({_data_file(path): csv_text(self.data).encode(ENCODING), path: picture})
+        table, data = path.with_name(f"{path.name}.csv"), csv_text(self.data).encode(ENCODING)
+        if table.is_file() and not path.exists() and table.read_bytes() != data:
+            raise BadInput(f"path = {str(path)!r}: the figure's data would replace {table.name}, which belongs to no "
+                           "figure; move that file, or choose another path")
+        write_files({table: data, path: picture})
 
     def _html(self) -> bytes:
         page = self.figure.to_html(include_plotlyjs=True, include_mathjax=False, config={"displaylogo": False})
         face = f"<style>@font-face{{font-family:'Open Sans';src:url(data:font/woff2;base64,{_font()})}}</style>"
         return page.replace("<head>", f"<head><title>{escape(self.name)}</title>{face}", 1).encode()
-
-
-def _data_file(figure: Path) -> Path:
-    """Where a figure's data go. Saving "adult.png" must not replace the user's "adult.csv"."""
-    usual, other = figure.with_suffix(".csv"), figure.with_name(f"{figure.stem}_data.csv")
-    if not usual.is_file():
-        return usual
-    was_saved_before = any(figure.with_suffix(suffix).exists() for suffix in (figure.suffix, *SUFFIXES))
-    return usual if was_saved_before and not other.exists() else other
 
 
 def save_all(figures: Iterable[Figure], folder: Path, said: Callable[[Figure], None] = lambda figure: None) -> None:
@@ -250,21 +244,3 @@ def _page():
             return super().generate_index().replace("</head>", f"<script>{script}</script></head>", 1)
 
     return Page(mathjax=False)
-
-
-def write_files(files: dict[Path, bytes]) -> None:
-    """All of the files or, where one cannot be written, none; the picture last: where it is, its numbers are."""
-    drafts = {path: path.with_name(path.name + ".part") for path in files}
-    try:
-        for path, draft in drafts.items():
-            if path.is_dir():
-                raise IsADirectoryError(0, f"{path.name} is a folder")
-            write_new(draft, [files[path]])
-        for path, draft in drafts.items():
-            put_in_place(draft, path)
-    except OSError as error:
-        raise BadInput(f"path = {str(list(files)[-1])!r} cannot be written ({error.strerror}); check the folder, its "
-                       "permissions and the free disk space") from None
-    finally:
-        for draft in drafts.values():
-            draft.unlink(missing_ok=True)

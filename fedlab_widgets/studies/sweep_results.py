@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from ..core.data.headline import Headline
 from ..core.errors import BadInput
 from ..core.spec.synonyms import MemberHints
+from ..core.user_files import write_files
 from ..drawing.chart import Axis, Chart, titled
 from ..drawing.spreadsheet import ENCODING, csv_text
 from ..experiments.experiment import Experiment
@@ -401,7 +402,5 @@ def _from_rows(run: Run, name: str) -> float:
 
 def written(path: str | Path | None, text: str, encoding: str) -> str:
     if path is not None:
-        from ..drawing.figure import write_files
-
         write_files({Path(path).expanduser(): text.encode(encoding)})
     return text

@@ -124,6 +124,14 @@ def test_a_teacher_gets_solved_lessons_notes_and_answers(tmp_path, refused):
     refused(lambda: teacher_folder(folder), "choose another folder")
 
 
+@pytest.mark.parametrize("name", ["questions.md", "terms.md", "slides/01.html"])
+def test_a_teachers_own_files_stay(tmp_path, refused, name):
+    (mine := tmp_path / "teacher" / name).parent.mkdir(parents=True)
+    mine.write_text("mine")
+    refused(lambda: teacher_folder(tmp_path / "teacher"), name.partition("/")[0])
+    assert mine.read_text() == "mine" and len([*(tmp_path / "teacher").iterdir()]) == 1
+
+
 def test_a_folder_that_cannot_be_written_is_said(tmp_path):
     (tmp_path / "file").write_text("")
     with pytest.raises(fl.BadInput, match="choose another folder"):

@@ -144,7 +144,7 @@ def test_names_from_the_data_stay_text_in_every_figure_of_a_run(tmp_path):
         assert not re.search(r"<i>|<b>h|\$", str(figure.figure.to_plotly_json())), figure.name
         assert not re.search(r'(^|,)"?[=@]', csv_text(figure.data), re.M), figure.name
     assert figures[0].data["round"].tolist() == [1, 2] and len(figures[0].data.columns) == 8
-    assert "'=2+2" in figures[0].save(tmp_path / "x.html").with_suffix(".csv").read_text("utf-8")
+    assert "'=2+2" in figures[0].save(tmp_path / "x.html").with_suffix(".html.csv").read_text("utf-8")
 
 
 def test_a_name_is_neither_markup_nor_a_path():

@@ -61,11 +61,15 @@ def test_several_seeds_give_their_mean_and_standard_deviation(tmp_path):
     assert (last["loss"], last["loss std"]) == pytest.approx((np.mean(losses), np.std(losses, ddof=1)))
 
 
-def test_saving_a_figure_keeps_a_users_table_of_the_same_name(tmp_path):
+def test_saving_a_figure_replaces_only_itself_and_its_data(tmp_path, refused):
     run = fl.run(QUICK, tmp_path / "run", progress=False)
-    (tmp_path / "mine.csv").write_text("my samples")
+    mine = [tmp_path / name for name in ("a.csv", "a_data.csv", "a.pdf", "a.html.part", "b.html.csv")]
+    for file in mine:
+        file.write_text("mine")
     for metric in ("accuracy", "loss"):
-        for name in ("mine.html", "other.html"):
-            run.plot(metric).savefig(tmp_path / name)
-    files = {file.name: file.read_text(encoding="utf-8-sig").splitlines()[0] for file in tmp_path.glob("*.csv")}
-    assert files == {"mine.csv": "my samples", "mine_data.csv": '"round","loss"', "other.csv": '"round","loss"'}
+        run.plot(metric).savefig(tmp_path / "a.html")
+        assert (tmp_path / "a.html.csv").read_text("utf-8-sig").startswith(f'"round","{metric}"')
+    refused(lambda: run.plot("loss").save(tmp_path / "b.html"), "b.html.csv")
+    (tmp_path / "a.html").unlink()
+    run.plot("loss").save(tmp_path / "a.html")  # the same data again
+    assert {file.read_text() for file in mine} == {"mine"} and len([*tmp_path.iterdir()]) == len(mine) + 3

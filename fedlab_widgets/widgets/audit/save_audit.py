@@ -9,6 +9,7 @@ from pathlib import Path
 import ipywidgets as w
 
 from ...core.errors import BadInput
+from ...core.user_files import free_path
 from ...disparity.audit import Audit
 from ..data.file_chooser import Status
 from ..kit.download import content_link
@@ -67,7 +68,7 @@ class Summary(w.VBox):
         except OSError as error:
             raise BadInput(f"the folder {self.out} cannot be created ({error.strerror}); start the notebook in a "
                            "writable folder") from None
-        path = self.audit.save(_free(self.out / f"{_stem(self.name)}.{kind}"))
+        path = self.audit.save(free_path(self.out / f"{_stem(self.name)}.{kind}"))
         self.status.say(f"Saved in {path.parent}: {path.name}. Two A4 pages; counts below ten people are suppressed.")
         self.status.value += content_link(f"Download {path.name}", path.name, path.read_bytes())
         return path
@@ -125,11 +126,3 @@ def _hull(source) -> w.Widget:
 def _stem(name: str) -> str:
     """A name for a file: letters, digits and dashes of the table's name."""
     return "audit-" + (re.sub(r"\W+", "-", Path(name).stem).strip("-") or "table")
-
-
-def _free(path: Path) -> Path:
-    """The path, or where there is a file already the first of "… 2", "… 3" that is none."""
-    taken, n = path, 2
-    while path.exists():
-        path, n = taken.with_stem(f"{taken.stem}-{n}"), n + 1
-    return path

@@ -25,6 +25,7 @@ from ...core.errors import BadInput
 from ...core.language import for_the_page, language, speaking, translate
 from ...core.text import listed
 from ...core.threads import aside
+from ...core.user_files import free_path
 from ...runs.figures.over_rounds import AXES
 from ...runs.report.headline_metric import PERSONAL, personalises
 from ...runs.report.run_metrics import describe, final_values, guarantee, headlines
@@ -162,7 +163,7 @@ class RunsTable(anywidget.AnyWidget):
     def _write_page(self, folders: list[Path]) -> None:
         try:
             with speaking(self._language):
-                path = self.folder / f"{datetime.now():%Y-%m-%dT%H-%M-%S}-comparison.html"
+                path = free_path(self.folder / f"{datetime.now():%Y-%m-%dT%H-%M-%S}-comparison.html")
                 self.saved = saved_page(save_page(path, [Run(folder) for folder in folders]))
         except Exception as error:   # on a thread, nobody else would see it
             self.saved = f'<p class=flr-said role="alert">{escape(str(error))}</p>'

@@ -14,16 +14,17 @@ import numpy as np
 from ...core.language import language, speaking, translate
 from ...core.spec.aliases import public_name
 from ...core.spec.part import Spec
-from ...drawing.figure import write_files
+from ...core.user_files import free_path, write_files
 from ...drawing.spreadsheet import ENCODING, csv_text
 from ...experiments.python_code import cell, one_namespace, source_of
+from ...runs.store.folder_lock import new_folder
 from ...studies.sweep import Sweep
 from ...studies.sweep_grid import Grid, by_name
 from ...studies.sweep_tuning import Search
 from ..data.file_chooser import Status
 from ..kit.download import file_link
 from ..runs.page_export import page_button
-from ..runs.take_home import figures_folder, paragraphs, save_figures
+from ..runs.take_home import paragraphs, save_figures
 
 MOST_BYTES = 1_000_000   # of a file that is also offered as a download, which stays in the page
 
@@ -81,9 +82,9 @@ class SweepExport:
             f"<details><summary>{translate('Python code')}</summary><pre tabindex=0>{escape(code())}</pre></details>")
 
     def save(self) -> None:
-        """Write the files into the sweep's folder, and link to them."""
+        """Write the files into a new folder inside the sweep's, and link to them."""
         sweep, metric, kind = self._shown()
-        figure, folder = sweep.figure(metric, kind=kind), figures_folder(sweep.path)
+        figure, folder = sweep.figure(metric, kind=kind), new_folder(sweep.path / "figures", numbered=True)
         table, runs = folder / f"{figure.stem}_table", folder / "runs.csv"
         csv, latex = table.with_suffix(".csv"), table.with_suffix(".tex")
         sweep.to_csv(csv, metric)
@@ -101,4 +102,4 @@ class SweepExport:
     def save_page(self) -> Path:
         """Write the interactive page into the sweep's folder."""
         sweep, *_ = self._shown()
-        return sweep.save_page(figures_folder(sweep.path) / "sweep.html")
+        return sweep.save_page(free_path(sweep.path / "sweep.html"))

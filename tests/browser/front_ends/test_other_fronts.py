@@ -142,7 +142,7 @@ def test_voila(voila):
     page.open_page("Export")
     page.button("Save the figures").click()
     page.page.get_by_text("a CSV file beside each").wait_for(timeout=120_000)
-    assert [*voila.root.glob("runs/*/figures/disparity.csv")]
+    assert [*voila.root.glob("runs/*/figures/disparity.*.csv")]
     # Voila's own page asks a CDN for the icons of buttons; the lab asks for nothing.
     assert [url for url in page.outside if "fontawesome" not in url] == []
 

@@ -218,14 +218,14 @@ def test_html_needs_nothing_else(run, tmp_path):
     page = path.read_text("utf-8")
     assert "Plotly.newPlot" in page and "font/woff2;base64," in page
     assert not re.findall(r'<(?:script|link|img)[^>]*(?:src|href)\s*=\s*["\'](?!data:)', page)
-    assert {p.name for p in tmp_path.iterdir()} == {"x.html", "x.csv"}
-    kept = pd.read_csv(tmp_path / "x.csv")
+    assert {p.name for p in tmp_path.iterdir()} == {"x.html", "x.html.csv"}
+    kept = pd.read_csv(tmp_path / "x.html.csv")
     pd.testing.assert_frame_equal(kept, run.figure("convergence").data)
 
 
 def test_whole_or_not_at_all(run, tmp_path, refused):
     """The table or the picture cannot be written: then neither is, and what was there stays."""
-    for blocked in ("x.csv", "x.html"):
+    for blocked in ("x.html.csv", "x.html"):
         (tmp_path / blocked).mkdir()
         refused(lambda: run.figure("convergence").save(tmp_path / "x.html"), "cannot be written", "x.html", "folder")
         assert {p.name for p in tmp_path.iterdir()} == {blocked}
@@ -259,7 +259,7 @@ def test_pictures_have_their_size_and_font(run, tmp_path):
     assert not re.findall(r"(?:href|src|url)\s*[=(]\s*[\"']?https?:", svg)
     png = figure.save(tmp_path / "x.png", width=2).read_bytes()
     assert png.startswith(b"\x89PNG") and int.from_bytes(png[16:20], "big") == 600      # 2 inches at 300 dots
-    assert {p.name for p in tmp_path.iterdir()} == {"x.pdf", "x.svg", "x.png", "x.csv"}
+    assert {p.name for p in tmp_path.iterdir()} == {"x.pdf", "x.svg", "x.png", "x.pdf.csv", "x.svg.csv", "x.png.csv"}
 
 
 @pytest.mark.release

@@ -79,11 +79,20 @@ def test_beneath_the_map_stands_what_all_runs_share(panel):
 def test_export_writes_the_table_the_figure_and_the_runs(panel):
     assert not panel.export.button.disabled and "the negated update" in panel.export.methods.value
     panel.export.save()
-    saved = panel.grid.path / "figures" / "accuracy_by_attack_and_aggregate.csv"
+    (saved,) = panel.grid.path.glob("figures/accuracy_by_attack_and_aggregate.*.csv")
     kept, table = pd.read_csv(saved), panel.sweep.table()
     assert kept["mean"].tolist() == pytest.approx(table["mean"].tolist()) and len(kept) == 4
     assert {f.suffix for f in saved.parent.glob("accuracy_by*")} - {".html", ".pdf"} == {".csv", ".tex"}
     assert len(pd.read_csv(saved.with_name("runs.csv"))) == 8 and panel.export.status.value.count(' download="') >= 3
+
+
+def test_the_buttons_replace_no_earlier_export(panel):
+    panel.export.save()
+    edited = [panel.export.save_page(), *panel.grid.path.glob("figures*/*")]
+    for file in edited:
+        file.write_text("edited")
+    panel.export.save()
+    assert panel.export.save_page().name == "sweep-2.html" and {file.read_text() for file in edited} == {"edited"}
 
 
 def test_a_chosen_cell_tells_its_runs_and_its_code_opens_one(panel):
