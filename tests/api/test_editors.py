@@ -13,6 +13,8 @@ import fedlab_widgets as fl
 
 from .write_stub import EXPERIMENT_STUB, LABELS, STUB, experiment_stub, labels, stub
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 
 

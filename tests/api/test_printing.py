@@ -19,6 +19,8 @@ from fedlab_widgets.experiments.recipes import BOOK
 
 from . import completions
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 
 
@@ -50,7 +52,6 @@ def test_a_default_is_left_out_even_if_it_was_given():
     assert repr(fl.Krum(f=fl.Krum().f)) == "Krum()"
 
 
-@pytest.mark.slow
 def test_the_text_of_every_recipes_parts_makes_them_again():
     for recipe in BOOK.values():
         for spec in (recipe.experiment.evaluate, *parts_in(recipe.experiment)):

@@ -23,6 +23,8 @@ from fedlab_widgets import cli
 from fedlab_widgets.cli import tables
 from fedlab_widgets.core.errors import BadInput
 
+pytestmark = pytest.mark.slow
+
 SCRIPT = shutil.which("fedlab", path=str(Path(sys.executable).parent))
 FEDLAB = [SCRIPT] if SCRIPT else [sys.executable, "-m", "fedlab_widgets"]
 DIGITS = ["--set", "task=digits", "--set", "partition=iid", "--set", "net.hidden=[8]"]
@@ -81,7 +83,6 @@ def said(place, name):
 
 # --- what works -----------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 def test_the_default_run(place):
     status, out, err = said(place, "default")
     assert status == 0, err
@@ -95,7 +96,6 @@ def test_the_default_run(place):
         "events.jsonl", "snapshot.safetensors", "spec.json"]
 
 
-@pytest.mark.slow
 def test_every_form_of_set(place):
     status, out, err = said(place, "issue")
     assert status == 0, err
@@ -126,7 +126,6 @@ def test_recipes_and_spec_files(tmp_path, monkeypatch):
     assert cli.read("fedavg", [], None) == fl.recipe("fedavg")
 
 
-@pytest.mark.slow
 def test_show_and_resume_print_what_run_printed(place):
     for word in ("show", "resume"):
         status, out, err = inside(word, "issue", cwd=place)
@@ -134,7 +133,6 @@ def test_show_and_resume_print_what_run_printed(place):
         assert out.startswith("\nfedavg in issue finished: 3 of 3 rounds\n") and out in said(place, "issue")[1]
 
 
-@pytest.mark.slow
 def test_a_folder_of_runs_is_a_table(place):
     status, out, err = inside("show", ".", cwd=place)
     assert status == 0 and not err, err
@@ -145,7 +143,6 @@ def test_a_folder_of_runs_is_a_table(place):
     assert re.search(r"^7 runs in \.", out, re.M) and max(map(len, lines[:-1])) <= 80
 
 
-@pytest.mark.slow
 def test_resume_goes_on_with_every_seed(place, tmp_path):
     shutil.copytree(place / "seeds", tmp_path / "seeds")
     path = tmp_path / "seeds" / "seed-1" / "events.jsonl"
@@ -158,7 +155,6 @@ def test_resume_goes_on_with_every_seed(place, tmp_path):
     assert fl.open_run(tmp_path / "seeds" / "seed-1").status == "finished"
 
 
-@pytest.mark.slow
 def test_list(tmp_path):
     status, out, err = inside("list", cwd=tmp_path)
     assert (status, err) == (0, "")
@@ -173,7 +169,6 @@ def test_list(tmp_path):
     assert cli.read(example[2], sets, None).encode == fl.TopK(fraction=0.05)
 
 
-@pytest.mark.slow
 def test_doctor(tmp_path):
     status, out, _ = inside("doctor", cwd=tmp_path)
     assert status == 0, out
@@ -185,7 +180,6 @@ def test_doctor(tmp_path):
     assert "WRONG" not in out
 
 
-@pytest.mark.slow
 def test_the_doctor_asks_for_no_jupyterlab_in_colab(monkeypatch):
     doctor = importlib.import_module("fedlab_widgets.cli.doctor")
 
@@ -278,7 +272,6 @@ def mistakes(tmp_path_factory):
     return place
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("line", MISTAKES)
 def test_a_mistake_is_one_sentence_and_status_2(mistakes, line):
     before = sorted(mistakes.rglob("*"))
@@ -289,7 +282,6 @@ def test_a_mistake_is_one_sentence_and_status_2(mistakes, line):
     assert sorted(mistakes.rglob("*")) == before, "nothing is written"
 
 
-@pytest.mark.slow
 def test_a_mistake_of_a_real_process(mistakes):
     """Through `python -m`: tests/test_wheel.py runs the script."""
     done = subprocess.run([sys.executable, "-m", "fedlab_widgets", "frobnicate"], cwd=mistakes, capture_output=True,
@@ -303,7 +295,6 @@ def test_no_command_prints_the_help(mistakes):
     assert all(word in out for word in ("run", "resume", "show", "list", "doctor"))
 
 
-@pytest.mark.slow
 def test_an_exploding_run_has_status_1_and_keeps_its_rounds(place):
     status, out, err = said(place, "exploded")
     assert status == 1
@@ -327,7 +318,6 @@ def test_status_of_whatever_may_come(monkeypatch, tmp_path, error, status):
 
 # --- how it looks ---------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 @pytest.mark.parametrize("columns", [40, 200])
 @pytest.mark.parametrize("name", ["issue", "dp", "tiny"])
 def test_no_figure_is_cut_off(place, columns, name):
@@ -338,7 +328,6 @@ def test_no_figure_is_cut_off(place, columns, name):
     assert ("epsilon" in out) == (name == "dp") and ("bits" in out) == (name != "tiny")
 
 
-@pytest.mark.slow
 def test_figures_stand_beside_the_rows_they_rest_on(place):
     out = said(place, "tiny")[1]
     worst = fl.open_run(place / "tiny").clients.dropna(subset="accuracy")
@@ -348,13 +337,11 @@ def test_figures_stand_beside_the_rows_they_rest_on(place):
     assert re.search(r"\(2,\d{3} Female, 4,\d{3} Male\)", said(place, "issue")[1])
 
 
-@pytest.mark.slow
 def test_privacy_is_said_with_its_delta(place):
     out = said(place, "dp")[1]
     assert fl.privacy_guarantees(fl.open_run(place / "dp"))[0].terms in " ".join(out.split())
 
 
-@pytest.mark.slow
 def test_repeated_notes_are_said_once_and_counted(place):
     _, out, err = said(place, "seeds")
     empty = [e for e in fl.open_run(place / "seeds" / "seed-0").events if type(e).__name__ == "Warned"]
@@ -412,7 +399,6 @@ LOANS = "customer;branch;sex;granted;repaid\n" + "\n".join(
     for s, (sex, good) in enumerate(zip(("woman", "man"), goods, strict=True)) for i in range(20))
 
 
-@pytest.mark.slow
 def test_audit_of_a_file(tmp_path):
     (tmp_path / "loans.csv").write_text(LOANS, encoding="cp1252")
     status, out, err = inside("audit", "loans.csv", "--prediction", "granted", cwd=tmp_path)

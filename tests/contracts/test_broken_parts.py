@@ -17,8 +17,9 @@ from fedlab_widgets.parts.privatise.base import Privatise
 from fedlab_widgets.parts.schedule.base import Sampler
 from fedlab_widgets.parts.server.base import Server
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 def test_a_part_that_changes_its_input(broken_by):
     class InPlace(Attack):
         """Liars send the opposite, written over what they had.
@@ -33,7 +34,6 @@ def test_a_part_that_changes_its_input(broken_by):
     assert "rows" in broken_by(InPlace, "untouched")
 
 
-@pytest.mark.slow
 def test_a_part_that_changes_the_world(broken_by):
     class Eraser(Server):
         """Forget the first label after each round.
@@ -62,7 +62,6 @@ def test_a_part_that_draws_from_torch(broken_by):
     assert "keys" in broken_by(Noisy, "repeat")
 
 
-@pytest.mark.slow
 def test_a_codec_that_undercuts_its_price(broken_by):
     class Cheap(Encode):
         """Send the row and say that it was half as long.
@@ -104,7 +103,6 @@ def test_a_codec_that_loses_columns(broken_by):
     assert "decode(encode(updates))" in broken_by(Short, "wire")
 
 
-@pytest.mark.slow
 def test_a_part_that_looks_at_its_neighbours_in_the_chunk(broken_by):
     class Centred(Privatise):
         """Divide each row by the number of rows in the chunk.
@@ -127,7 +125,6 @@ def test_a_part_that_looks_at_its_neighbours_in_the_chunk(broken_by):
         fl.check_part(Centred, only="stacked")
 
 
-@pytest.mark.slow
 def test_a_part_that_keeps_state_on_its_class(broken_by):
     class Lingering(Server):
         """Half of the last step is taken again.
@@ -146,7 +143,6 @@ def test_a_part_that_keeps_state_on_its_class(broken_by):
         fl.check_part(Lingering, only="repeat")
 
 
-@pytest.mark.slow
 def test_a_part_that_keeps_state_where_a_snapshot_does_not_reach(broken_by):
     class Forgetful(Server):
         """Count rounds in a memory that init does not make.
@@ -164,7 +160,6 @@ def test_a_part_that_keeps_state_where_a_snapshot_does_not_reach(broken_by):
     assert "different state keys" in broken_by(Forgetful, "terms")
 
 
-@pytest.mark.slow
 def test_a_part_that_breaks_in_float64(broken_by):
     class Single(Aggregate):
         """Average in single precision whatever comes.
@@ -189,7 +184,6 @@ def test_a_part_that_breaks_in_float64(broken_by):
     assert "RuntimeError" in broken_by(Fixed32, "precision")
 
 
-@pytest.mark.slow
 def test_an_aggregate_that_depends_on_the_order(broken_by):
     class First(Aggregate):
         """Believe the first client.
@@ -225,7 +219,6 @@ def test_an_aggregate_that_understates_its_sensitivity(broken_by):
     assert "sensitivity" in broken_by(Bold, "terms")
 
 
-@pytest.mark.slow
 def test_an_attack_that_touches_honest_rows(broken_by):
     class Careless(Attack):
         """Everybody sends the opposite.
@@ -239,7 +232,6 @@ def test_an_attack_that_touches_honest_rows(broken_by):
     assert "honest" in broken_by(Careless, "terms")
 
 
-@pytest.mark.slow
 def test_a_sampler_that_misstates_its_rate(broken_by):
     class Half(Sampler):
         """Ask every second client and say that all are asked.
@@ -259,7 +251,6 @@ def test_a_sampler_that_misstates_its_rate(broken_by):
     assert "rate" in broken_by(Half, "terms")
 
 
-@pytest.mark.slow
 def test_a_reading_that_fails_on_empty_tables(broken_by):
     class Share(Evaluate):
         """The share of rows in the first group.
@@ -273,7 +264,6 @@ def test_a_reading_that_fails_on_empty_tables(broken_by):
     assert "ZeroDivisionError" in broken_by(Share, "terms")
 
 
-@pytest.mark.slow
 def test_a_net_with_dropout_keeps_the_contracts():
     @fl.part
     class Dropping(Net):

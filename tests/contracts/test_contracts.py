@@ -186,6 +186,7 @@ def test_good_parts_of_ones_own_pass(cls):
     assert all(name in str(report) for name in (cls.__name__, *contracts_of(cls.slot)))
 
 
+@pytest.mark.slow
 def test_the_report_names_the_parts_fields():
     assert fl.check_part(fl.TopK(fraction=0.5), only="wire").part == "TopK(fraction=0.5)"
 

@@ -22,6 +22,8 @@ from fedlab_widgets.widgets.state.settings.main_controls import AXES, CONTROLS
 
 from ..api.constructor_stubs import aliases_of, american
 
+pytestmark = pytest.mark.slow
+
 QUICK = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), net=fl.Logistic(), rounds=2)
 FRAME = pd.DataFrame({"a": np.linspace(-1, 1, 40), "g": [*"uuvv"] * 10, "out": [0, 1] * 20})
 PRIVATE = QUICK.changed(local=fl.SGD(lr=0.2).private(8), partition=fl.Dirichlet(clients=4), attack=fl.LabelFlip())
@@ -97,7 +99,6 @@ def test_other_names_give_the_same_value(theirs, ours):
     assert repr(eval(theirs)) == repr(eval(ours))
 
 
-@pytest.mark.slow
 def test_every_alias_and_main_argument_of_every_class_reaches_its_field():
     classes = {entry.load() for entry in fl._CLASSES.values()} | {fl.Evaluation}
     for cls in classes:
@@ -414,7 +415,6 @@ def test_the_lab_refuses_to_vary_a_number_beyond_its_range(tmp_path):
     lab.close()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "name, path, values",
     [
@@ -433,7 +433,6 @@ def test_the_lab_varies_a_setting_under_any_name(tmp_path, name, path, values):
     lab.close()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("key", sorted({*AXES.values()}))
 def test_the_lab_varies_each_control_over_values_that_it_would_propose(tmp_path, key):
     with_groups = QUICK.changed(task=fl.from_frame(FRAME, "out", sensitive="g"))

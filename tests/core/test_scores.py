@@ -29,7 +29,6 @@ def value(*args, **fields):
     return pytest.approx(*accumulated(*args, **fields).values().values(), rel=1e-9)
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("name", ["f1", "precision", "recall", "jaccard"])
 @pytest.mark.parametrize("average", ["macro", "micro", "weighted"])
@@ -43,7 +42,6 @@ def test_averages(name, average):
     assert value(metric, outputs, y, 5) == reference(y, outputs > 0)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name, reference, scores", [
     ("f1", sk.f1_score, False), ("balanced_accuracy", sk.balanced_accuracy_score, False),
     ("matthews_corrcoef", sk.matthews_corrcoef, False), ("cohen_kappa_score", sk.cohen_kappa_score, False),

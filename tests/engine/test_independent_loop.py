@@ -130,7 +130,6 @@ def mu_of(method):
     return MU if method == "fedprox" else 0.0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("net, method", [(LOGISTIC, "fedprox"), (MLP, "fedavg"), (CNN, "scaffold")],
                          ids=["logistic", "mlp", "cnn"])
 def test_methods_and_nets(net, method):
@@ -141,7 +140,6 @@ def test_methods_and_nets(net, method):
     assert world.shards.train.unique().numel() > 4, "the clients should differ in size"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("method, executor, how", [
     ("fedavg", fl.OneByOne(), {"steps": 3}), ("scaffold", fl.Stacked(3), {"steps": 7}),
     ("scaffold", fl.OneByOne(), {"epochs": 2, "batch": None}), ("fedprox", fl.Stacked(3), {"steps": 4, "batch": None}),
@@ -151,7 +149,6 @@ def test_executors_epochs_steps_and_batches(method, executor, how):
     compare(experiment(method=method, **how), MLP[1](), executor, method, mu=mu_of(method), **how)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("net, method", [(MLP, "fedprox"), (CNN, "fedavg")], ids=["mlp", "cnn"])
 def test_momentum_and_weight_decay_are_those_of_torch(net, method):
     part, build = net

@@ -118,7 +118,6 @@ def test_what_needs_single_updates_is_refused(change, said):
         plan_of(SMALL.changed(**change))
 
 
-@pytest.mark.slow
 def test_a_curious_server_finds_noise():
     e = SMALL.changed(probe="gradient_inversion", local=fl.SGD(steps=1, batch=1), rounds=5, **{"partition.clients": 8})
 

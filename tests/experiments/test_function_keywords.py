@@ -22,6 +22,8 @@ from fedlab_widgets.studies.tune import candidates
 from fedlab_widgets.widgets.state import run_changes
 from fedlab_widgets.widgets.state.settings.numbers import is_whole, numbers_of
 
+pytestmark = pytest.mark.slow
+
 BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic", rounds=1)
 
 
@@ -59,7 +61,6 @@ def forget_functions():
     gc.collect()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("rule", [scaled, Scaled(), Scaled().__call__, partial(scaled, scale=np.float64(3)),
                                   lambda updates, weights, *, scale=1.0: scale * weights @ updates])
 def test_a_keyword_reaches_any_callable(rule, tmp_path):
@@ -68,7 +69,6 @@ def test_a_keyword_reaches_any_callable(rule, tmp_path):
     assert torch.equal(weights_of(swept), weights_of(fixed))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.release)])
 def test_sweep_equals_partial(workers, tmp_path):
     found = fl.sweep(BASE.changed(local=train), {"local.smoothing": [0.0, 0.5]}, seeds=1, out=tmp_path / "sweep",
@@ -131,7 +131,6 @@ def test_equal_functions_stay_apart():
     assert e.changed(**{"aggregate.scale": 2}).aggregate.value is first
 
 
-@pytest.mark.slow
 def test_resume_with_the_function_passed_again(tmp_path):
     def make():
         return lambda updates, weights, resumed=(1.0,): resumed[0] * weights @ updates
@@ -159,7 +158,6 @@ def test_python_code_and_differences():
     assert {"local.lr", "aggregate.scale"} <= {*numbers_of(other)} and not is_whole(other, "local.lr")
 
 
-@pytest.mark.slow
 def test_tuning_varies_lr_and_epochs():
     tried = candidates(BASE.changed(local=train))
     assert tried[0] == {"local.lr": 0.1, "local.epochs": 1}
@@ -167,14 +165,12 @@ def test_tuning_varies_lr_and_epochs():
     assert not any(trial.problem for trial in fl.tune(BASE.changed(local=train), 60, fixed=("local.epochs",)).trials)
 
 
-@pytest.mark.slow
 def test_fine_tuning_sets_lr_and_epochs(tmp_path):
     e = BASE.changed(local=train, personalise=fl.FineTune(scale=1e-9))
     idle, tuned = (fl.run(e.changed(**{"personalise.scale": scale}), tmp_path / str(scale)) for scale in (1e-9, 5))
     assert tuned.history.mean_client.iloc[-1] > idle.history.mean_client.iloc[-1]
 
 
-@pytest.mark.slow
 def test_the_form_has_a_control_for_each_keyword(tmp_path):
     lab = fl.Lab(BASE.changed(local=typed), tmp_path, name=str(tmp_path))
     try:

@@ -8,6 +8,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Stopped
 
+pytestmark = pytest.mark.slow
+
 UNIFORM = fl.Mean(weights="uniform")
 PRIVATE = fl.Mean(weights="uniform", denominator="expected")
 GROUPS = fl.from_arrays(np.random.default_rng(5).normal(size=(60, 5)), np.arange(60) % 2,

@@ -8,8 +8,6 @@ from torch import nn
 
 import fedlab_widgets as fl
 
-pytestmark = pytest.mark.slow
-
 X = np.random.default_rng(0).normal(size=(1125, 3)).astype(np.float32)  # the last batch has one sample
 SIGN = (X[:, 0] + X[:, 1] ** 2 > 1).astype(int)
 
@@ -23,6 +21,7 @@ def assert_recorded(run, found):
     assert found == pytest.approx({name: run.reported[name] for name in found}, rel=1e-4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "y, options, net",
     [
@@ -48,12 +47,14 @@ def test_a_table_with_thresholds(tmp_path):
     assert_recorded(run, run.evaluate(frame[600:], frame.outcome[600:]))
 
 
+@pytest.mark.slow
 def test_a_built_in_task_takes_class_indices(tmp_path):
     run = trained(fl.HeartDisease(), tmp_path)
     data = run.experiment.task.load()
     assert_recorded(run, run.evaluate(data.test_x, data.test_y))
 
 
+@pytest.mark.slow
 def test_targets_that_do_not_fit_are_refused(tmp_path):
     run = trained(fl.from_arrays(X, SIGN + 1), tmp_path)
     for y in (SIGN, SIGN[:5] + 1, np.tile(SIGN + 1, 2), None):

@@ -48,7 +48,6 @@ def test_new_people_are_predicted_alike_without_the_package(run, tmp_path):
         run.save_model(folder)
 
 
-@pytest.mark.slow
 def test_thresholds_follow_the_sensitive_column_of_a_file(tmp_path, refused, monkeypatch, capsys):
     """Groups whose codes differ only as text, in a German export; the column is withheld from the features."""
     draw = np.random.default_rng(0)

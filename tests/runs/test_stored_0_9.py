@@ -13,16 +13,18 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core.user_code import user_objects
 from fedlab_widgets.widgets.state import session as lab_session
+from tests.marks import slow_except
 
 from .test_older_versions import lines, runs_in
 
-pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
+pytestmark = pytest.mark.filterwarnings("ignore")
 
 FOLDER = Path(__file__).parent / "written_by_0_9"
 ARCHIVES = {path.name.removesuffix(".tar.xz"): path for path in sorted(FOLDER.glob("*/*.tar.xz"))}
 RUNS = [name for name in ARCHIVES if not name.startswith(("sweep", "lab", "answers"))]
 SWEEPS = [name for name in ARCHIVES if name.startswith("sweep")]
 LABS = [name for name in ARCHIVES if name.startswith("lab")]
+QUICK = ["private_arrays", "private_table_ids"]
 WITHOUT_NOISE = ["central_centralised", "central_local_only"]  # the release stated an ε that does not hold for them
 
 
@@ -64,7 +66,7 @@ def event_files():
     return {run: lines(run) for run in runs_in("stored")}
 
 
-@pytest.mark.parametrize("name", RUNS)
+@pytest.mark.parametrize("name", slow_except(RUNS, *QUICK))
 def test_a_run_keeps_its_settings_and_history(script, shown, name):
     now = script["record"](fl.open_run("stored"))
     if name in WITHOUT_NOISE:
@@ -73,17 +75,17 @@ def test_a_run_keeps_its_settings_and_history(script, shown, name):
     assert_holds(now, {key: shown[key] for key in now})
 
 
-@pytest.mark.parametrize("name", [name for name in RUNS if name not in WITHOUT_NOISE])
+@pytest.mark.parametrize("name", slow_except(sorted({*RUNS} - {*WITHOUT_NOISE}), *QUICK))
 def test_a_run_keeps_its_epsilon_unit_and_kind_of_noise(script, shown):
     assert_holds(script["guarantees"](fl.open_run("stored")), shown["guarantees"], tolerance=1e-6)
 
 
-@pytest.mark.parametrize("name", RUNS)
+@pytest.mark.parametrize("name", slow_except(RUNS, *QUICK))
 def test_a_run_predicts_new_samples_as_it_did(script, shown, name):
     assert_holds(script["predictions"](fl.open_run("stored"), name), shown["predictions"], tolerance=1e-5)
 
 
-@pytest.mark.parametrize("name", RUNS)
+@pytest.mark.parametrize("name", slow_except(RUNS, *QUICK))
 def test_a_run_keeps_its_split(script, shown, name):
     """Only a table whose rows the folder did not keep is read again, with the same call."""
     has_rows = "builtin" in name or Path("stored/data.safetensors").exists()
@@ -93,6 +95,7 @@ def test_a_run_keeps_its_split(script, shown, name):
         assert_holds(script["held_out"](run, name, on, **objects), then, on, tolerance=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["arrays_stopped", "table_stopped", "private_builtin_stopped"])
 def test_a_stopped_run_resumes_to_the_result_of_the_release(script, name):
     before = lines("stored")
@@ -105,12 +108,14 @@ def test_a_stopped_run_resumes_to_the_result_of_the_release(script, name):
     assert_holds(script["predictions"](run, name), finished["predictions"], tolerance=1e-3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SWEEPS)
 def test_a_sweep_keeps_its_table_and_runs(script, shown):
     assert_holds(script["columns"](fl.open_sweep("stored").table()), without_marks(shown["table"]))
     assert_holds(script["records"](), shown["runs"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["sweep_plain", "sweep_tuned"])
 def test_the_same_call_reuses_a_sweep_without_training(script, shown, name):
     before = event_files()
@@ -131,6 +136,7 @@ def lab(script, shown, name, tmp_path, monkeypatch):
     lab.retire()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", LABS)
 def test_a_lab_restores_its_settings_runs_and_curve_without_training(script, shown, lab):
     before = event_files()
@@ -146,6 +152,7 @@ def test_a_lab_restores_its_settings_runs_and_curve_without_training(script, sho
     assert event_files() == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["answers"])
 def test_answers_keep_their_points(script, shown):
     assert_holds(script["marks"](), shown)

@@ -95,6 +95,7 @@ def test_a_bar_in_a_notebook_fits_beside_the_file_browser(monkeypatch):
     assert bar_console().width == 90
 
 
+@pytest.mark.slow
 def test_a_cell_shows_a_map_or_a_table(found):
     shown = found._repr_mimebundle_()
     assert shown["text/plain"] == repr(found) and "sign flip" in shown["text/html"]

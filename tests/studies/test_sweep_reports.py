@@ -13,7 +13,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.runs.store.folder_lock import taking_turns
 from fedlab_widgets.studies.tune import Trial
 
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Dirichlet(clients=4, alpha=0.1), rounds=1,
                      local=fl.SGD(batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 EARLY = BASE.changed(rounds=30, schedule=fl.Lockstep(sampler=fl.Fixed(m=1)),
@@ -30,7 +30,6 @@ def best_row(run):
     return row
 
 
-@pytest.mark.slow
 def test_tables_and_comparisons_report_the_selected_model_also_from_an_older_record(tmp_path):
     found = swept(tmp_path, base=EARLY)
     best = best_row(run := fl.open_run(tmp_path / found.data.folder[0]))
@@ -45,7 +44,6 @@ def test_tables_and_comparisons_report_the_selected_model_also_from_an_older_rec
     assert set(fl.compare([run], "accuracy").data.selected) == {best.accuracy}
 
 
-@pytest.mark.slow
 def test_tuning_ranks_the_selected_models(tmp_path):
     best = best_row(fl.run(EARLY.changed(seed=1000), tmp_path / "run", progress=False))
     found = swept(tmp_path / "sweep", base=EARLY, tune={"local.lr": [1.0]}, tune_seeds=1)
@@ -73,7 +71,6 @@ def test_a_stored_table_names_the_positive_class(tmp_path):
     assert "attack" in fl.open_sweep(tmp_path).to_latex(read="recall")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("options", [{}, {"tune": {"local.lr": [0.3]}, "tune_seeds": 1}], ids=["plain", "tuned"])
 def test_a_narrower_call_hides_nothing_of_the_same_experiment(tmp_path, options):
     wide = swept(tmp_path, ["fedavg", "fedavgm"], seeds=2, **options)
@@ -85,7 +82,6 @@ def test_a_narrower_call_hides_nothing_of_the_same_experiment(tmp_path, options)
     assert fl.open_sweep(tmp_path).axes == {"method": ("FedAdam",)}
 
 
-@pytest.mark.slow
 def test_each_warning_is_shown_once(tmp_path):
     with pytest.warns() as caught:
         found = swept(tmp_path, [fl.FedAvg(), fl.FedProx(mu=0)], seeds=2)
@@ -94,7 +90,6 @@ def test_each_warning_is_shown_once(tmp_path):
     assert sum(text in str(each.message) for each in caught) == 1 and fl.open_sweep(tmp_path).warnings == found.warnings
 
 
-@pytest.mark.slow
 def test_the_panel_retries_a_failed_run(tmp_path):
     panel = fl.SweepPanel(BASE, {"method": [fl.FedLC()]}, seeds=1, out=tmp_path)
     with mock.patch.object(fl.FedLC, "train", side_effect=KeyError("a bug")):

@@ -11,6 +11,8 @@ from fedlab_widgets.cli.bench import WORKS, compare, work
 from fedlab_widgets.cli.bench.private import round_times
 from fedlab_widgets.engine.build_world import pick_device, rows_of, world_of
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(("name", "weights", "inputs"), [
     # 784 x 200 + 200 + 200 x 200 + 200 + 200 x 10 + 10; 104 x 64 + 64 + 64 x 2 + 2; the CNN as in McMahan et al. 2017.
@@ -29,7 +31,6 @@ def test_every_client_trains_on_as_many_rows_and_steps_as_said():
     assert len(rows_of(e.task).y) == 56_000                                  # 56 - 11 held out = 45
 
 
-@pytest.mark.slow
 def test_both_sides_take_the_same_steps_and_shares_add_up():
     found = compare("W3", repeats=1)
     assert found["steps"] == 300 and found["steps_agree"] and found["path"]["path"] == "fused"
@@ -38,7 +39,6 @@ def test_both_sides_take_the_same_steps_and_shares_add_up():
     assert found["ratio_raw"] == pytest.approx(found["ms_raw"] / found["ms_round"])
 
 
-@pytest.mark.slow
 def test_the_command_prints_one_object(capsys):
     assert _status("bench W3 --repeats 1 --no-raw --json".split()) == 0
     found = json.loads(capsys.readouterr().out)
@@ -46,7 +46,6 @@ def test_the_command_prints_one_object(capsys):
     assert _status(["bench", "W6"]) == 2 and "W1, W2, W3, W4, W5" in capsys.readouterr().err
 
 
-@pytest.mark.slow
 def test_private_and_plain_rounds_are_timed_in_turn(some):
     times = round_times([some(), some(local=fl.PrivateSGD(noise_multiplier=1.0))], 3)
     assert times.shape == (2, 2, 3) and (times[:, 0] > 0).all()
@@ -56,7 +55,6 @@ def test_made_rows_are_in_no_menu():
     assert "made" not in fl.catalogue()["task"] and len(WORKS) == 5
 
 
-@pytest.mark.slow
 def test_the_decomposition_is_timed_too():
     from fedlab_widgets.cli.bench.pid import closed_form
 

@@ -13,6 +13,8 @@ from fedlab_widgets.contrib.capacity.supernet import Supernet
 from ...engine import architectures
 from ...engine.architectures import Model
 
+pytestmark = pytest.mark.slow
+
 IMAGE = (2, 6, 6)
 
 
@@ -75,7 +77,6 @@ def plan_of(net, widths=(1, 0.5)):
     return toy.plan_of(fl.Experiment(task=task, net=net, local=fl.SubModels(widths=widths), precision="float64"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", MODELS)
 def test_a_sub_model_computes_what_the_full_model_does_with_all_other_weights_zeroed(name):
     build, shapes = MODELS[name]
@@ -91,7 +92,6 @@ def test_a_sub_model_computes_what_the_full_model_does_with_all_other_weights_ze
         assert sum(weight.numel() for weight in narrow.parameters()) == supernet.size(world, width)
 
 
-@pytest.mark.slow
 def test_a_narrowed_resnet_is_the_resnet_of_that_width():
     world = plan_of(fl.ResNet18(width=2)).world
     half = Supernet.of(world).cut(world, world.layout.flatten(world.net, world.dtype, world.device), 0.5)
@@ -119,7 +119,6 @@ def test_a_width_at_which_the_model_fails_is_refused(refused):
     refused(lambda: plan_of(net, (1, 0.5, 0.1)), "fails at local.widths = 0.1", "another width")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name, words", [("single logit", "no hidden linear"), ("lstm", "pass through lstm"),
                                          ("weight norm", "weight_norm"), ("variational", "pass through chunk")])
 def test_a_model_that_cannot_be_narrowed_is_refused(refused, name, words):

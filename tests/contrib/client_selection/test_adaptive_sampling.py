@@ -16,6 +16,8 @@ from fedlab_widgets.core.events import RoundEnded, Shown, Warned
 from fedlab_widgets.core.types import Memory
 from fedlab_widgets.engine.plan import begin
 
+pytestmark = pytest.mark.slow
+
 RECIPE = fl.recipe("equitable-sampling").changed(**{"evaluate.clients": 3})
 SMALL = RECIPE.changed(**{"task.clients": 60, "schedule.size": 6})   # 42, 12 and 6 clients
 
@@ -72,7 +74,6 @@ def test_fixed_shares_are_kept():
     assert asked(shares, 3)[2] == [[3, 2, 1]] * 3
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("aim", ["worst", "sum", "shares"])
 def test_once_the_budget_is_spent_nobody_is_asked_and_the_model_stays(aim):
     e = SMALL.changed(**{"schedule.budget": 50, "schedule.costs": (1, 2, 4), "schedule.aim": aim, "rounds": 12})

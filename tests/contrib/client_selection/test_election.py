@@ -11,6 +11,8 @@ from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import prepare
 
+pytestmark = pytest.mark.slow
+
 
 def planned(**changes):
     e = fl.recipe("multiwinner").changed(**changes)

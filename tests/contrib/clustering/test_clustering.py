@@ -22,6 +22,8 @@ from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.net.base import Net
 
+pytestmark = pytest.mark.slow
+
 THREE = ((1.0, 1, 0), (2.0, 0, 0), (1.0, 2, 1), (2.0, 2, 2), (1.0, 2, 2))
 HOME = fl.KeepLayers(layers=("choice",))
 
@@ -61,7 +63,6 @@ def choices(state, clients=3):
 
 # --- by hand --------------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 @pytest.mark.parametrize("executor", [fl.Stacked(3), fl.Stacked(2), fl.OneByOne()], ids=repr)
 def test_a_round_by_hand(forked, executor):
     """Branch 0 is client 0's alone: 0.05. Branch 1: (1 row * 0.05 - 2 rows * 0.075) / 3 rows = -1/30. Nobody chose
@@ -87,7 +88,6 @@ def test_the_plain_mean_is_the_papers_averaging_of_gradients(forked):
     assert ended.bytes_up == 3 * 24
 
 
-@pytest.mark.slow
 def test_a_choice_is_made_anew(forked):
     """From 0, 1.5, 1.9 client 1 takes branch 2 (0.005 against 0.125), client 2 branch 1 still (0.625 against 1.625)."""
     plan = forked()
@@ -159,7 +159,6 @@ def test_a_branch_is_trained_on_the_path_written_out_by_hand(forked):
 
 # --- refused, or explained, before the run --------------------------------------------------------------------------
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fields, said", [
     ({"distribute": fl.Broadcast()}, "set distribute to LocalLayers"),
     ({"distribute": fl.KeepLayers(layers=("*",))}, "of every branch to be transmitted"),
@@ -177,7 +176,6 @@ def test_what_does_not_fit_is_refused(forked, fields, said):
         forked(**fields)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("codec", [fl.Update(), fl.TopK(fraction=0.2), fl.Quantise(), fl.Drive(), fl.Float16()],
                          ids=lambda c: c.name)
 def test_other_codecs_leave_branches_apart(codec):

@@ -10,6 +10,8 @@ from fedlab_widgets.contrib.clustering.minhash import NOTHING, Signatures, minha
 from fedlab_widgets.contrib.clustering.suggested_clusters import suggest
 from fedlab_widgets.core.random import seeds
 
+pytestmark = pytest.mark.slow
+
 KEY = torch.tensor(7)
 
 

@@ -18,6 +18,8 @@ from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.topology.base import Topology
 
+pytestmark = pytest.mark.slow
+
 THREE = ((1.0, 1, 0), (2.0, 0, 0), (1.0, 2, 1), (1.0, 2, 2), (2.0, 2, 2))
 KEYS = seeds.keys(1, "topology", 1, torch.arange(5))
 GROUP = torch.arange(16) // 8
@@ -53,7 +55,6 @@ def test_clients_hear_those_with_the_largest_scores_and_never_themselves():
     assert heard == [{1, 2}, {0, 2}, {4, 3}, {0, 1}, {3, 2}]
 
 
-@pytest.mark.slow
 def test_before_anything_is_learnt_all_are_heard_equally_often():
     part, key = fl.LearnedLinks(neighbours=2), torch.tensor(12345)
     heard = torch.stack([torch.bincount(part.edges(5, round, key)[0], minlength=5) for round in range(1, 201)])

@@ -15,6 +15,8 @@ from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.schedule.virtual_clock import durations
 
+pytestmark = pytest.mark.slow
+
 THREE = ((1.0, 1, 0), (2.0, 0, 0), (1.0, 2, 1), (1.0, 2, 2), (2.0, 2, 2))
 TWENTY = {"partition": fl.IID(clients=20), "net": fl.Logistic()}
 
@@ -70,7 +72,6 @@ def test_who_does_not_answer_is_passed_over_at_the_price_of_a_wait():
 
 # --- whose turn it is -----------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 def test_everybody_gets_the_same_order_and_over_the_rounds_everybody_is_as_often_first(some):
     """Chi-square of 2000 rounds over 20 clients: 43.8 is passed once in a thousand times with 19 degrees of freedom."""
     world = planned(some(**TWENTY)).world
@@ -86,7 +87,6 @@ def test_one_client_less_moves_a_sample_by_one(some):
         assert len(whole - less) == (k % 20 in whole)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("schedule", [fl.Modest(sample=6), fl.Modest(sample=2, window=10)], ids=["many", "few"])
 def test_the_books_of_any_two_clients_name_the_same_sample(schedule, some):
     """Also long after the first `window` rounds, since all say now and then that they are there."""
@@ -108,7 +108,6 @@ def test_most_vanish_and_training_goes_on(some):
     assert [c.time for c in cohorts[:5]] == [1, 2, 3, 4, 9] and all(min(c.ids) >= 16 for c in cohorts[5:])
 
 
-@pytest.mark.slow
 def test_who_says_goodbye_is_asked_no_more_and_who_comes_late_is_found(some):
     """A silent client is asked until the window has passed: what is sent beside the models falls with a goodbye."""
     there = fl.ComeAndGo(period=None, late=0.3, join=4, early=0.3, leave=8)

@@ -19,6 +19,8 @@ from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.aggregate.fools_gold import trust
 from fedlab_widgets.parts.topology.base import pieces
 
+pytestmark = pytest.mark.slow
+
 THREE = ((1.0, 1, 0), (2.0, 0, 0), (1.0, 2, 1), (1.0, 2, 2), (2.0, 2, 2))
 KEY = torch.tensor(12345)
 
@@ -56,7 +58,6 @@ def test_who_has_only_neighbours_exactly_alike_mixes_with_nobody(line):
 
 # --- records --------------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 @pytest.mark.parametrize("dropout", [0.0, 0.4])
 def test_records_are_what_their_owners_sent_as_long_ago_as_they_are_links_away(dropout, some):
     """On a ring of ten: whatever somebody knows of somebody is that client's model of the round that it says."""
@@ -85,7 +86,6 @@ def test_without_records_nobody_hears_of_clients_further_away(some):
     assert int((mine["round"] > 0).sum()) == 20 and said[-1].bytes_down == 0
 
 
-@pytest.mark.slow
 def test_trust_is_shown_and_the_forecast_of_bytes_is_right():
     e = fl.recipe("sybilwall").changed(rounds=3)
     plan = prepare(e, world_of(e, torch.device("cpu")))

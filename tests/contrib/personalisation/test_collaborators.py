@@ -21,6 +21,8 @@ from fedlab_widgets.parts.distribute import OwnModels
 from fedlab_widgets.parts.partition import Dirichlet
 from fedlab_widgets.parts.schedule import Fixed, Lockstep
 
+pytestmark = pytest.mark.slow
+
 RECIPE = fl.recipe("fedcac").changed(evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 
 
@@ -160,7 +162,6 @@ def test_a_model_of_one_weight(line):
         assert (said[-1].bytes_up, said[-1].bytes_down) == (18, 16)
 
 
-@pytest.mark.slow
 def test_with_nothing_critical_it_is_federated_averaging():
     e = RECIPE.changed(**{"local.correct.0.tau": 0.0, "precision": "float64"})
     plain = planned(e.changed(**{"local.correct": (), "distribute": fl.Broadcast(),
@@ -171,7 +172,6 @@ def test_with_nothing_critical_it_is_federated_averaging():
     assert state.model.numpy() == pytest.approx(model.numpy(), abs=1e-12)
 
 
-@pytest.mark.slow
 def test_with_everything_critical_and_the_time_over_clients_learn_alone():
     """What moved is their own; what did not, behind a dead unit or a dark pixel, is critical to nobody at all."""
     e = RECIPE.changed(**{"local.correct.0.tau": 1.0, "aggregate.beta": 1, "precision": "float64"})
@@ -194,7 +194,6 @@ def ran():
     return plan, *after(plan, 8)
 
 
-@pytest.mark.slow
 def test_pairs_find_each_other(ran):
     """In rounds 1 to 8 of 20 the partner is a collaborator more than twice as often as any other client."""
     _, _, said = ran
@@ -215,7 +214,6 @@ def test_what_it_shows_and_what_it_sends(ran):
     assert (said[-1].bytes_up, said[-1].bytes_down) == (10 * (4 * 4810 + 602), 10 * 4 * 4810)   # 4810 / 8 = 601.25
 
 
-@pytest.mark.slow
 def test_with_updates_cut_to_a_tenth(ran):
     """TopK cuts the update alone, the mask stays whole: 481 entries of 8 bytes and 602. After 8 rounds the mean client
     is at most 0.05 worse than without."""

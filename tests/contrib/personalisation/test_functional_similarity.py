@@ -20,6 +20,8 @@ from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.net.gcn import random_graph
 
+pytestmark = pytest.mark.slow
+
 RULE = fl.FunctionalSimilarity(tau=3)
 
 
@@ -125,7 +127,6 @@ def test_tau_of_zero_says_that_all_get_the_mean():
 
 # --- on graphs --------------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 def test_the_counties_are_the_graph_in_their_file():
     table = pd.read_csv(Path(__file__).parents[3] / "data/counties/counties.csv.gz", dtype={"fips": str})
     x = table[["college", "homeownership", "income"]]
@@ -148,14 +149,12 @@ def test_the_counties_are_the_graph_in_their_file():
     assert ours.client_names == tuple(f"state {code}" for code in sorted(set(table.fips.str[:2])))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("task", [fl.Counties(), fl.OpposedCommunities()], ids=repr)
 def test_dp_sgd_on_a_built_in_graph_names_its_unit(task):
     e = fl.Experiment(task=task, partition=fl.Natural(), local=fl.PrivateSGD(noise_multiplier=1), rounds=1)
     assert [guarantee.unit for guarantee in fl.privacy_guarantees(e)] == ["node after propagation"]
 
 
-@pytest.mark.slow
 def test_graph_networks_are_compared_by_their_mean_embedding_of_a_random_graph():
     fields = {"task": fl.Counties(min_counties=110), "net": fl.GCN(hidden=4), "precision": "float64"}
     plan = planned(aggregate=fl.FunctionalSimilarity(tau=4, questions=20), **fields)

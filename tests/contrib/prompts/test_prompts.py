@@ -19,7 +19,7 @@ from fedlab_widgets.core.types import Memory
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.runs.privacy.privacy_account import account
 
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")   # the notes before a run
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 TWO_TEXTS = prompts.from_texts(["so good", "so poor"] * (toy.ROWS // 2), ["yes", "no"] * (toy.ROWS // 2))
 SMALL = fl.recipe("dp-opt").changed(task=TWO_TEXTS, partition=fl.IID(clients=30), schedule=fl.Lockstep(), rounds=3,
                                     local=fl.TokenVote(examples=1))
@@ -38,7 +38,6 @@ def wins(counts, seed=0):
     return torch.stack([vote.noise(c, PAPER, 1.0, key, FIRST)[0] for c, key in zip(counts, keys, strict=True)]).mean(0)
 
 
-@pytest.mark.slow
 def test_the_vote_by_hand():
     """The bar is at 0 + 1 + ln(2,000,000) / 1.8 = 9.06. Under Gumbel noise the odds of 10 votes, 9 votes and the bar
     are 1 : exp(-1.8) : exp(-1.8 * 0.94), or 0.741, 0.122 and 0.137."""
@@ -57,7 +56,6 @@ def test_one_vote_more_tells_no_more_than_the_ledger_is_told():
     assert 0.01 < max((p - math.e * q).clip(0).sum() for pair in pairs for p, q in (pair, pair[::-1])) <= 0.05
 
 
-@pytest.mark.slow
 def test_the_ledger_against_formulas():
     """One sampled vote costs ln(1 + 0.05 (e^1.8 - 1)) = 0.2251; of 100 the likelihood ratio is binomial."""
     assert VoteLedger(0.05, 1 / 1.8, 0.0, 1e-9).epsilon(1) == pytest.approx(0.2251, abs=3e-4)
@@ -71,7 +69,6 @@ def test_the_ledger_against_formulas():
     assert spread.votes == 4 and 0.99 < spread.epsilon(4) <= 1
 
 
-@pytest.mark.slow
 def test_the_ledger_stops_at_the_budget_and_bytes_are_those_of_tokens(tmp_path):
     """4 pays for two votes of 1.8. A vote is 7 bits, and so is each token of the prompt and its end."""
     run = fl.run(SMALL.changed(rounds=4, **{"privatise.epsilon": 4}), out=tmp_path / "run", progress=False)
@@ -104,7 +101,6 @@ def test_the_last_vote_chooses_the_better_candidate():
     assert plan.world.net.prompt(**plan.world.layout.views(toy.run(plan, 1, state)[0].model)) == texts[1]
 
 
-@pytest.mark.slow
 def test_one_voter_tells_its_secret_unless_the_vote_is_private():
     alone = SMALL.changed(task=fl.Notes(households=2), partition="natural", rounds=4,
                           **{"schedule.clients": (0,), "local.temperature": 0})

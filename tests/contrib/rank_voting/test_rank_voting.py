@@ -24,6 +24,8 @@ from fedlab_widgets.parts import distribute, encode, local, server
 from fedlab_widgets.parts import net as nets
 from fedlab_widgets.parts.net.base import Net
 
+pytestmark = pytest.mark.slow
+
 ORDERS = torch.tensor([[0, 1, 2], [0, 2, 1], [1, 0, 2]])
 PLACES = torch.tensor([[0.0, 1, 2], [0, 2, 1], [1, 0, 2]])
 FRL = fl.recipe("frl")
@@ -164,7 +166,6 @@ def test_what_clients_send_are_the_places_of_their_scores():
     assert not torch.equal(trained.end, start)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("attack", [None, ReverseRanks(liars=0.2)], ids=["honest", "liars"])
 def test_scores_stay_the_same_numbers(attack):
     plan = plan_of(attack=attack)
@@ -272,7 +273,6 @@ def test_what_is_refused(changes, match):
         plan_of(**changes)
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:Training diverged")
 def test_scores_that_explode_end_the_run():
     run = fl.run(FRL.changed(rounds=2, **{"net.of": fl.MLP(hidden=(8,)), "local.weight_decay": 10.0,

@@ -6,7 +6,7 @@ import pytest
 
 import fedlab_widgets as fl
 
-pytestmark = pytest.mark.filterwarnings("error")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error")]
 
 
 def held_out(task):
@@ -21,7 +21,6 @@ def test_every_user_is_a_client_with_a_fifth_of_their_items_held_out(clicks, tas
     assert held_out(task) < set(clicks.itertuples(index=False, name=None))
 
 
-@pytest.mark.slow
 def test_order_repetitions_and_file_format_change_nothing(clicks, task, tmp_path):
     messy = pd.concat([clicks, clicks[:50]]).sample(frac=1, random_state=0).assign(stars=1.5)
     messy.to_csv(tmp_path / "a.csv", sep=";", decimal=",", index=False, encoding="utf-16")
@@ -34,7 +33,6 @@ def test_order_repetitions_and_file_format_change_nothing(clicks, task, tmp_path
     assert fl.from_interactions(tmp_path / "u.data", "u", "i", names=["u", "i"], name="my data").sha256 == task.sha256
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("written, in_file, in_frame", [
     (["007", "7", "10"], ["007", "7", "10"], ["007", "7", "10"]),
     (["2", "10", "1"], [1, 2, 10], ["1", "2", "10"]),
@@ -84,7 +82,6 @@ def test_incomplete_rows_are_reported_and_a_single_interaction_is_kept_for_train
     assert task.pairs().items == [1, 2, 3] and task.load().client.tolist() == [0, 1]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("change, arguments, message", [
     ({}, {"user": "nobody"}, "user = 'nobody' is not a column; choose from 'who', 'what'"),
     ({}, {"item": "who"}, "must be different columns"),
@@ -106,7 +103,6 @@ def test_bad_tables_are_refused_with_the_fix(clicks, change, arguments, message)
         fl.from_interactions(clicks.assign(**change), **{"user": "who", "item": "what"} | arguments)
 
 
-@pytest.mark.slow
 def test_the_web_visits_have_their_published_counts():
     everything, default = fl.WebVisits(min_visits=1).pairs(), fl.WebVisits().pairs()
     assert (len(everything.users), len(everything.items), len(everything.user)) == (32_710, 285, 98_653)

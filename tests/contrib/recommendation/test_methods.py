@@ -18,6 +18,8 @@ from fedlab_widgets.contrib.recommendation.graph_hash import frequency_buckets, 
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.parts.task.ranking_metrics import recall_and_ndcg, top_items
 
+pytestmark = pytest.mark.slow
+
 ROUNDS = {"federated-mf": 20, "graphhash": 20, "g-rank": 24}
 USERS = torch.arange(40)
 
@@ -57,7 +59,6 @@ def test_recall_and_ndcg_equal_an_independent_implementation(k):
         independent(scores, role == 1, role == 2, k))
 
 
-@pytest.mark.slow
 def test_the_history_holds_the_metrics_of_the_final_model_without_known_items(runs, task):
     run, (train, validation, test) = runs["federated-mf"], (items_of(task, s) for s in ("train", "validation", "test"))
     assert (train.astype(int) + validation + test).max() == 1 and (train.sum(), validation.sum()) == (280, 40)
@@ -71,7 +72,6 @@ def test_the_history_holds_the_metrics_of_the_final_model_without_known_items(ru
         independent(counts, test, train | validation, 5).mean(0))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ROUNDS)
 def test_recommendations_have_the_tables_ids_and_give_the_recorded_recall(runs, task, clicks, name):
     run, pairs = runs[name], task.pairs()
@@ -109,7 +109,6 @@ def test_predict_points_to_recommend(runs):
         runs["federated-mf"].predict(np.zeros((1, 1)))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("hashing", ["none", "graph"])
 def test_a_round_is_a_gradient_step_on_the_centralised_loss(task, hashing):
     plan = toy.plan_of(recipe("federated-mf", task, server=fl.Apply(), precision="float64",
@@ -152,7 +151,6 @@ def test_the_graph_is_reported_counted_once_and_refused_with_differential_privac
     assert random["update"].covered == "partly" and "interaction graph" not in set(random.to_frame().kind)
 
 
-@pytest.mark.slow
 def test_frequent_items_get_rows_of_their_own_and_their_counts_are_not_free(task, tmp_path):
     graph = csr_array((np.arange(9)[:, None] < np.array([1, 9, 0, 5, 5, 2, 3])).astype(float))
     assert frequency_buckets(graph, 4).tolist() == [3, 0, 2, 1, 2, 2, 3]
@@ -166,7 +164,6 @@ def test_frequent_items_get_rows_of_their_own_and_their_counts_are_not_free(task
         toy.plan_of(e.changed(privatise=fl.Gaussian(noise_multiplier=1.0), **{"aggregate.denominator": "expected"}))
 
 
-@pytest.mark.slow
 def test_graph_buckets_are_the_communities_and_fit_any_table(runs, task):
     blocks = csr_array(np.pad(np.kron(np.eye(4), np.ones((5, 3))), ((0, 0), (0, 2))))   # and two unseen items
     assert pd.factorize(graph_buckets(blocks, 5))[0].tolist() == [0, 0, 0, 1, 1, 1, 2, 2, 2, 3, 3, 3, 4, 4]
@@ -175,7 +172,6 @@ def test_graph_buckets_are_the_communities_and_fit_any_table(runs, task):
     assert runs["graphhash"].tensor("memory/local/shared/buckets").tolist() == from_training_alone.tolist()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("isolation", [0.0, 1.0])
 def test_g_rank_scores_only_the_logs_that_arrived_and_counts_their_bytes(task, isolation):
     plan = toy.plan_of(recipe("g-rank", task, precision="float64", local=fl.ClickLogGossip(isolation=isolation)))
@@ -210,7 +206,6 @@ def test_another_process_needs_the_table_or_its_copy(runs, clicks, tmp_path):
     assert "call fl.from_interactions(frame, user='who', item='what') first" in done.stderr
 
 
-@pytest.mark.slow
 def test_a_users_own_module_is_ranked_with_its_local_layers(task, tmp_path):
     net = nn.Sequential(nn.Embedding(40, 4), nn.Flatten(), nn.Linear(4, 40))
     run = fl.run(fl.Experiment(task=task, net=net, distribute=fl.KeepLayers(layers=("0.*",)), rounds=1),
@@ -219,7 +214,6 @@ def test_a_users_own_module_is_ranked_with_its_local_layers(task, tmp_path):
     assert run.recommend("u05", exclude="none").item.tolist() == [task.pairs().items[i] for i in best]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name, changes, message", [
     ("federated-mf", {"task": fl.Digits()}, "needs interactions between users and items"),
     ("federated-mf", {"net": fl.MLP()}, "set net to 'item_embeddings'"),

@@ -26,6 +26,8 @@ from fedlab_widgets.engine.plan import models, prepare
 from fedlab_widgets.parts.aggregate import Reputation
 from fedlab_widgets.parts.distribute import OwnModels
 
+pytestmark = pytest.mark.slow
+
 REWARD = {"distribute": OwnModels()}
 
 
@@ -139,7 +141,6 @@ def table(state, name, clients=5):
     return state.memory["aggregate"].own[name].gather(torch.arange(clients))[:, 0]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("liar", [0, 4])
 @pytest.mark.parametrize("attack", [fl.SignFlip, fl.FreeRider])
 def test_the_liar_goes_and_nobody_else_whichever_its_id(attack, liar):
@@ -175,7 +176,6 @@ def test_one_model_for_all_behind_a_trimmed_mean():
     assert [e["bytes_down"] for e in said if e["event"] == "RoundEnded"] == [5 * 2600] * 3 + [4 * 2600]   # 650 weights
 
 
-@pytest.mark.slow
 def test_votes_by_rank_shut_out_who_turns_them_round():
     _, state, _ = after(4, net=SuperMask(of=fl.MLP(hidden=(16,))), local=RankSGD(epochs=1), server=ScoresByRank(),
                         attack=ReverseRanks(liars=(1,)), aggregate=Reputation(alpha=0.5, patience=2))
@@ -183,7 +183,6 @@ def test_votes_by_rank_shut_out_who_turns_them_round():
     assert table(state, "reputation")[[0, 2, 3, 4]].min() > 0.2
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("contract", ["rounds", "chunk", "resume", "cohorts"])
 @pytest.mark.parametrize("part", [Reputation(reward=True, patience=1, clip=0.1),
                                   Reputation(then=fl.CentredClipping(), patience=1)], ids=["reward", "remembers"])

@@ -19,6 +19,8 @@ from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.encode import Nonzero
 from fedlab_widgets.parts.local import SeededSteps
 
+pytestmark = pytest.mark.slow
+
 
 def plan_of(**changes):
     e = fl.recipe("fedkseed").changed(**{"rounds": 3, "evaluate.every": 3, **changes})
@@ -66,7 +68,6 @@ def test_directions_are_normal_where_something_travels_and_zero_elsewhere():
     assert abs(float(free[0] @ free[1])) / free.shape[1] < 0.2
 
 
-@pytest.mark.slow
 def test_a_pool_gives_the_same_bits_in_pieces_and_whether_it_is_kept_or_not(monkeypatch):
     world = plan_of().world
     pool, index = Pool(5, 300, world), torch.tensor([[299, 0], [7, 7], [120, 3]])
@@ -177,7 +178,6 @@ def bytes_of(**changes):
     return plan, state, said
 
 
-@pytest.mark.slow
 def test_bytes_are_those_of_the_formula_and_not_of_the_net():
     """Up 8 bytes for each different direction of 100 steps, down 4 K, and 8 more for the seed the first time; a net
     four times as wide takes as many, where FedAvg's takes 3.8 times as many (19 210 and 4 810 numbers)."""
@@ -198,7 +198,6 @@ def test_the_transformer_with_the_papers_numbers_stays_under_18_kilobytes():
     assert 4 * local.directions + 8 * local.steps + 8 == 17_992 < 18_000
 
 
-@pytest.mark.slow
 def test_every_byte_of_the_adaptive_form_is_billed():
     """Up: pairs of sums and of sizes, and a bit a direction; down: A and the chances."""
     plan, state, said = bytes_of(**{"local.adaptive": True})
@@ -209,7 +208,6 @@ def test_every_byte_of_the_adaptive_form_is_billed():
         1, abs=1e-5)
 
 
-@pytest.mark.slow
 def test_who_has_no_model_downloads_it_once():
     plan, state, said = bytes_of(**{"distribute.known": False})
     first = 8 + 4 * 4810
@@ -220,7 +218,6 @@ def test_who_has_no_model_downloads_it_once():
 
 # --- the model ------------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 def test_the_numbers_rebuild_the_model_and_it_learns():
     plan = plan_of()
     state = first = begin(plan)

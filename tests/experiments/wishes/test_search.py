@@ -9,6 +9,8 @@ from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.experiments.wishes.lexicon import lexicon, vocabulary
 from fedlab_widgets.experiments.wishes.search import NAMED, _index, search
 
+pytestmark = pytest.mark.slow
+
 # Term: the first result, then others that must be among the first four.
 TERMS = {
     "non-IID": "partition partition/dirichlet", "heterogeneity": "partition partition/dirichlet",
@@ -50,7 +52,6 @@ TERMS = {
 }
 
 
-@pytest.mark.slow
 def test_a_standard_term_finds_the_right_thing_first():
     for term, keys in TERMS.items():
         found = [hit.key for hit in search(term, 4)]

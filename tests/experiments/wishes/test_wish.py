@@ -16,7 +16,7 @@ from fedlab_widgets.experiments.paths import differences
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.wishes.numbers import number
 
-pytestmark = pytest.mark.filterwarnings("ignore:Check the result of the request")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:Check the result of the request")]
 
 
 def wishes(file):
@@ -37,7 +37,6 @@ def no_language_model():
         yield
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", [
     *IN_CI, *(pytest.param(name, marks=pytest.mark.release) for name in WISHES if name not in IN_CI)])
 def test_a_wish_is_read_exactly_and_every_change_is_said(name):
@@ -69,7 +68,6 @@ def test_a_method_does_not_take_the_privacy_away():
     assert fl.wish("fedrep", private).experiment == private   # it waits for a confirmation
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("text", "means"), {
     "clients 0, 2 and 7 are dishonest": {"attack": fl.SignFlip(liars=(0, 2, 7))},
     "sign flipping attack with scale 10 by three clients": {"attack": fl.SignFlip(liars=0.3, scale=10)},
@@ -155,7 +153,6 @@ def test_bad_wishes(text, said):
         fl.wish(text)
 
 
-@pytest.mark.slow
 @settings(max_examples=12, deadline=None, derandomize=True)
 @given(st.lists(st.sampled_from(sorted({word for case in WISHES.values() for word in case["says"].split()}))
                 | st.text(max_size=3), min_size=1, max_size=8), st.sampled_from(sorted(BOOK)))

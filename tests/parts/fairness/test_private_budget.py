@@ -18,7 +18,7 @@ from fedlab_widgets.parts.local.private_loop import PrivateRound
 
 from .private_settings import EPSILON, PAIRS, ROUNDS, TIMES, drawn, experiment, planned
 
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 DELTA, RATE = 1e-5, 0.7
 
 
@@ -104,6 +104,7 @@ def check_epsilon_after_a_resume(mechanism, fairness, multipliers, folder):
     assert torch.equal(done.tensor("model"), run(plan, ROUNDS)[0].model)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism, fairness", [
     ("dp-sgd", "reweigh"),
     ("dp-sgd", "fair_batch"),
@@ -122,6 +123,7 @@ def test_epsilon_of_every_pair(mechanism, fairness, multipliers, tmp_path):
     check_epsilon_after_a_resume(mechanism, fairness, multipliers, tmp_path / "run")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism", ["central", "distributed"])
 def test_a_fixed_cohort_doubles_the_sensitivity_of_all_statistics(mechanism):
     e = experiment(mechanism, ("reweigh", "fair_batch"), schedule=fl.Lockstep(sampler=fl.Fixed(m=3)),
@@ -138,6 +140,7 @@ def test_a_fixed_cohort_doubles_the_sensitivity_of_all_statistics(mechanism):
     assert plan.ledger.epsilon(ROUNDS) == pytest.approx(expected, rel=2e-3)
 
 
+@pytest.mark.slow
 def test_under_central_dp_an_empty_round_releases_noise_too():
     e = experiment("central", "fair_batch", schedule=fl.Lockstep(sampler=fl.Poisson(q=0.01)),
                    **{"privatise.noise_multiplier": 5.0})
@@ -153,6 +156,7 @@ def test_every_client_spends_its_own_budget(multipliers, tmp_path):
     assert multipliers[0] > 2 * multipliers[5]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("noise", [{}, {"local.noise_multiplier": 2.0}])
 def test_an_extended_run_keeps_its_noise_and_reports_the_larger_epsilon(noise, multipliers, tmp_path):
     with drawn() as releases:
@@ -165,6 +169,7 @@ def test_an_extended_run_keeps_its_noise_and_reports_the_larger_epsilon(noise, m
     assert done.history.epsilon.iloc[-1] == pytest.approx(expected, rel=5e-3) and expected > before[-1]
 
 
+@pytest.mark.slow
 def test_a_divided_budget_cannot_be_divided_again(tmp_path):
     done = fl.run(experiment("central", "reweigh", **{"privatise.noise_multiplier": 5.0}), out=tmp_path / "run",
                   progress=False)

@@ -19,6 +19,7 @@ from fedlab_widgets.parts.local import poisson_batches, private_loop
 from fedlab_widgets.parts.local.flat_loop import FlatRound
 from fedlab_widgets.parts.local.private_kernel import PrivateKernel
 from fedlab_widgets.runs.preparation import ready
+from tests.marks import slow_except
 
 from .test_step_loop import ByCell, SmallLogits
 
@@ -89,9 +90,9 @@ CASES = {
 }
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("changes, functions", CASES.values(), ids=CASES)
-def test_training_equals_plain_pytorch(called, changes, functions):
+@pytest.mark.parametrize("name", slow_except(CASES, "mlp", "several passes", "weights and penalty"))
+def test_training_equals_plain_pytorch(called, name):
+    changes, functions = CASES[name]
     changes = {"local.steps": 2} | changes   # plain PyTorch takes a backward pass for each sample
     expected = trained(changes, fl.OneByOne(plain=True))
     assert not called
@@ -122,7 +123,6 @@ def test_own_noise_weights_and_an_empty_client_with_and_without_the_kernel(calle
         assert each.end[1].equal(rounds[0].start[1])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("table", [None, TABLE], ids=["unweighted", "weighted"])
 @pytest.mark.parametrize("scale", [1, 1e6])
 def test_one_sample_moves_the_sum_by_its_weight_times_the_clipping_norm(called, table, scale):

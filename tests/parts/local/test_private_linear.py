@@ -42,7 +42,6 @@ def one_round(e, executor=None):
     return state.model, ended.train_loss
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "is_lean"),
     [

@@ -19,6 +19,7 @@ from fedlab_widgets.parts.local import clipped_gradients, private_loop, sample_g
 from fedlab_widgets.parts.local.sample_chunks import Samples
 from fedlab_widgets.parts.local.task_gradients import TaskGradients
 from fedlab_widgets.runs.preparation import ready
+from tests.marks import slow_except
 
 from ...gpu.stand_in import Card
 from .unusual_models import LOOPED, VECTORISED, Text, mlp
@@ -108,8 +109,10 @@ def focal(logits, y):
     return (losses * (1 - (-losses).exp()).square()).mean()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", VECTORISED | LOOPED)
+# One model for each way of computing a norm.
+@pytest.mark.parametrize(
+    "name", slow_except(VECTORISED | LOOPED, "norms", "reused", "conv2d", "padding_idx", "tied", "gru", "branch")
+)
 def test_models(name, chunks):
     net = (VECTORISED | LOOPED)[name]()
     expected = looped(net)
@@ -149,7 +152,6 @@ def test_methods_and_persons_in_chunks(name, unit, monkeypatch, chunks):
         assert bool(chunks) == (name in VECTORISED)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_lazy", [False, True])
 @pytest.mark.parametrize("y, outputs", [(Y, 2), (100 * X[:, 0], 1)], ids=["classification", "regression"])
 def test_no_sample_changes_the_initial_model(is_lazy, y, outputs):
@@ -234,7 +236,6 @@ def test_earlier_runs_keep_the_masks_of_a_loop(chunks):
     assert not chunks
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"method": Unchanged()}], ids=["task", "method"])
 def test_sensitivity_and_noise(changes):
     net = VECTORISED["batch statistic"]()
@@ -246,7 +247,6 @@ def test_sensitivity_and_noise(changes):
     assert noise.std() == pytest.approx(3 * CLIP * 2**0.5, rel=0.04)  # of two clients
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("secret_noise", [False, True])
 def test_clipping_and_noise_of_linear_layers_without_the_kernels(secret_noise, monkeypatch):
     monkeypatch.setenv("FEDLAB_COMPILE", "0")

@@ -1,6 +1,7 @@
 """Shared noise: the sum over the clients is one Gaussian mechanism, and whatever would break that is refused."""
 
 import math
+from itertools import product
 
 import numpy as np
 import pytest
@@ -15,6 +16,7 @@ from fedlab_widgets.engine.plan import examined
 from fedlab_widgets.parts.encode.secure_protocol import Session
 from fedlab_widgets.parts.local.noise_level import tolerable_shared_noise
 from fedlab_widgets.parts.local.private_sgd import PrivateSGD
+from tests.marks import slow_except
 from tests.runs.test_save_page import content
 
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -69,7 +71,6 @@ def largest_weight(setting):
     return 3 / 1.5 if "loss" in setting else 1  # divided by the weights' harmonic mean
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("setting", SETTINGS.values(), ids=SETTINGS)
 def test_a_unit_moves_the_sum_by_the_clipping_norm_at_every_client(setting):
     x = zeros(len(SIZES))
@@ -81,17 +82,17 @@ def test_a_unit_moves_the_sum_by_the_clipping_norm_at_every_client(setting):
     assert (len(cohort) < len(SIZES)) == ("schedule" in setting)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("secret_noise", [False, True])
-@pytest.mark.parametrize("setting", SETTINGS.values(), ids=SETTINGS)
-def test_the_sum_has_one_share_of_the_noise_for_each_client(setting, secret_noise):
+@pytest.mark.parametrize(
+    "name, secret_noise", slow_except(product(SETTINGS, [False, True]), ("class weights", False), ("sampling", True))
+)
+def test_the_sum_has_one_share_of_the_noise_for_each_client(name, secret_noise):
+    setting = SETTINGS[name]
     e = hospitals(zeros(10_000), shared_by=3, noise_multiplier=2, secret_noise=secret_noise, **setting)
     total, cohort = first_sum(e)
     expected = 2 * CLIP * largest_weight(setting) * math.sqrt(len(cohort) / 3)
     assert total.std() == pytest.approx(expected, rel=0.04)  # eight standard errors; a share is a tenth or more
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("encode", [fl.SecureSum(), "update"])
 def test_a_sum_of_too_few_updates_is_neither_opened_nor_applied(encode, monkeypatch):
     e = hospitals(zeros(3), schedule=fl.Lockstep(dropout=0.15), rounds=12, shared_by=5, epsilon=3)
@@ -116,8 +117,7 @@ def exact_epsilon(multiplier, rounds):
     return accountant.compute_epsilon(1e-5, [rounds])[1]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("sampler, others", [("full", 4), (fl.Fixed(m=4), 3)])
+@pytest.mark.parametrize("sampler, others", [pytest.param("full", 4, marks=pytest.mark.slow), (fl.Fixed(m=4), 3)])
 def test_every_stated_epsilon_is_that_of_an_independent_accountant(sampler, others):
     e = hospitals(zeros(3), schedule=fl.Lockstep(sampler=sampler), rounds=10, shared_by="auto", epsilon=2)
     run = fl.run(e, progress=False)
@@ -177,7 +177,6 @@ def test_too_few_clients_and_a_coarse_grid_are_refused_before_training(shared, c
         fl.run(shared.changed(**changes))
 
 
-@pytest.mark.slow
 def test_the_centralised_baseline_adds_all_the_noise():
     e = hospitals(zeros(10_000), shared_by=5, noise_multiplier=2).changed(encode="update", method=fl.Centralised())
     (weights,) = fl.run(e, progress=False).model().parameters()

@@ -132,6 +132,7 @@ POOLFORMER = {"hidden_sizes": [8], "depths": [1], "num_encoder_blocks": 1}
 CLIP = {"vision_config": VIT, "text_config": TRANSFORMER | {"vocab_size": 8}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "architecture, settings, plain_features",
     [
@@ -155,6 +156,7 @@ def test_image_features_equal_those_of_transformers(architecture, settings, plai
     assert torch.pdist(expected).min() > 0.01
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["bert", "gpt2", "encoder of t5"])
 def test_text_features_are_the_mean_over_the_tokens_without_padding(kind, tmp_path):
     import transformers as hf
@@ -181,7 +183,6 @@ def test_a_modules_tensor_is_flattened_unless_it_has_masked_tokens():
     assert pooled(outputs[:, 0], mask).tolist() == [[0, 1], [4, 5]]
 
 
-@pytest.mark.slow
 def test_the_cache_follows_weights_preprocessing_and_data(files, passed):
     def computed(e):
         restart()

@@ -15,7 +15,6 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.data.client_data import Shards
 from fedlab_widgets.parts.task.arrays import rows_of
 
-pytestmark = pytest.mark.slow
 N = 600
 RNG = np.random.default_rng(0)
 X, Y, WALK = RNG.normal(size=(N, 4)), RNG.integers(0, 2, N), RNG.normal(size=N + 40).cumsum() / 10
@@ -71,17 +70,20 @@ def test_the_latest_samples_are_held_out(make):
     assert [(day[side].min(), day[side].max()) for side in sides(make())] == [(0, 127), (128, 159), (160, 199)]
 
 
+@pytest.mark.slow
 def test_the_order_of_samples_gives_the_last_fold_of_scikit_learn():
     expected = [*TimeSeriesSplit(4).split(X)][-1][1]
     assert sides(fl.from_arrays(X, Y, split_by_time=True))[2].tolist() == expected.tolist()
 
 
+@pytest.mark.slow
 def test_the_order_of_samples_counts_within_each_client():
     _, validation, test = sides(fl.from_frame({"a": TABLE[:100], "b": TABLE[100:300]}, "y", split_by_time=True))
     assert test.tolist() == [*range(80, 100), *range(260, 300)]
     assert sorted(validation) == [*range(64, 80), *range(228, 260)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("test", [np.arange(N) >= 480, SERIES[480:]])
 def test_validation_follows_time_beside_a_given_test_set(test):
     frame = SERIES if isinstance(test, np.ndarray) else SERIES[:480]
@@ -89,6 +91,7 @@ def test_validation_follows_time_beside_a_given_test_set(test):
     assert sorted(validation) == [*range(384, 480)]
 
 
+@pytest.mark.slow
 def test_one_large_period_is_not_taken_for_the_test_set():
     years = np.repeat([2019, 2020, 2021], [30, 480, 90])
     assert [set(years[side]) for side in sides(fl.from_arrays(X, Y, split_by_time=years))] == [{2019}, {2020}, {2021}]
@@ -111,6 +114,7 @@ def test_an_id_is_on_one_side_even_if_several_clients_hold_it(make):
     assert task.shape == (N, 4) and set(found[0][1]) != set(found[1][1])
 
 
+@pytest.mark.slow
 def test_a_client_with_only_test_samples_is_named():
     frame = SERIES.assign(site=np.where(np.arange(N) >= 550, "a", np.where(Y, "b", "c")))
     with pytest.warns(UserWarning, match="'a'"):
@@ -118,12 +122,14 @@ def test_a_client_with_only_test_samples_is_named():
     assert task.clients == task.report.clients == ("b", "c")
 
 
+@pytest.mark.slow
 def test_rows_without_a_time_are_left_out():
     with pytest.warns(UserWarning, match="split_by_time"):
         task = fl.from_frame(SERIES.assign(day=SERIES.day.where(SERIES.index >= 30)), "y", split_by_time="day")
     assert task.shape[0] == N - 30 and sides(task)[0].min() == 30
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keys", [
     {"split_by_time": True, "split_by_id": True}, {"split_by_time": "day"}, {"split_by_id": PEOPLE[1:]},
     {"split_by_time": ["May", "June"] * 300}, {"split_by_time": np.zeros(N)}, {"split_by_id": [None, 1] * 300}])
@@ -132,6 +138,7 @@ def test_unusable_times_and_ids_are_refused(keys):
         fl.from_arrays(X, Y, **keys)
 
 
+@pytest.mark.slow
 def test_a_run_keeps_its_times():
     task = fl.from_frame(SERIES, "y", client="site", split_by_time="day", keep_rows=True)
     run = fl.run(fl.Experiment(task=task, rounds=1), out="run", progress=False)
@@ -154,6 +161,7 @@ DEPENDENT = [
     (pd.concat([TABLE, TABLE[:90]]), {}, "split_by_id=True")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("frame, keys, fix", DEPENDENT)
 def test_a_random_split_of_dependent_rows_names_a_fix_that_works(frame, keys, fix):
     assert fix in warned(lambda: fl.from_frame(frame, "y", **keys))
@@ -162,6 +170,7 @@ def test_a_random_split_of_dependent_rows_names_a_fix_that_works(frame, keys, fi
         assert not warned(lambda given=given: fl.from_frame(frame, "y", **keys, **{argument: given}))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("x", [sliding_window_view(WALK, 24)[:N], sliding_window_view(WALK, 24)[::4],
                                sliding_window_view(X, 8, 0), sliding_window_view(X, 8, 0).transpose(0, 2, 1)])
 def test_overlapping_windows_get_a_warning(x):
@@ -177,6 +186,7 @@ def coded(*sizes, rows=3000):
         columns={f"c{len(sizes)}": "y"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("frame, keys", [
     (TABLE, {}), (TABLE.sort_values("x0"), {}), (SHUFFLED, {}), (SERIES, {"test": 0, "validation": 0}),
     (TABLE.assign(patient=PEOPLE), {"client": "patient"}), (TABLE.assign(id=range(N), type_id=PEOPLE % 8), {}),
@@ -188,11 +198,13 @@ def test_ordinary_tables_get_no_warning(frame, keys):
     assert not warned(lambda: fl.from_frame(frame, "y", **keys))
 
 
+@pytest.mark.slow
 def test_confirming_a_random_split_changes_no_sample():
     plain, confirmed = (fl.from_frame(TABLE, "y", split_by_time=how, split_by_id=how) for how in (None, False))
     assert plain.sha256 == confirmed.sha256 and set(rows_of(plain)) == {"x", "y", "group", "hashes"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keys", [{}, {"zero_based": False, "comment": "made here"}, {"query_id": np.arange(N) // 9}])
 def test_a_libsvm_file_is_named_with_a_fix_that_works(keys):
     dump_svmlight_file(X * (np.arange(N) > 0)[:, None], 2 * Y - 1, "table.txt", **keys)

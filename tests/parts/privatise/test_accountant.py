@@ -44,7 +44,6 @@ def curve(ledger, total):
 
 # --- the oracle -----------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 @pytest.mark.parametrize("row", [
     *EPSILONS[:5], *(pytest.param(row, marks=pytest.mark.release) for row in EPSILONS[5:])], ids=name)
 def test_epsilon_table(row):
@@ -58,7 +57,6 @@ def test_epsilon_table(row):
         assert epsilon == pytest.approx(row["epsilon_analytic_gaussian"], rel=CLOSED)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("row", ORACLE["neighboring_relation_table"]["rows"], ids=name)
 def test_add_or_remove_rows(row):
     ledger = Ledger(sampling_of(row), row["noise_multiplier"], row["delta"])
@@ -77,7 +75,6 @@ def test_truncated_rows(row):
     assert ledger.method == f"PLD, Poisson sampling, q = {q:g}, truncated at {cap} of {n} clients"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("row", [
     *FIXED_SIZE[:1], *(pytest.param(row, marks=pytest.mark.release) for row in FIXED_SIZE[1:])], ids=name)
 def test_fixed_size_rows_with_the_doubled_sensitivity(row):
@@ -112,7 +109,6 @@ def test_calibration_table(row):
 
 # --- calibration ----------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 @pytest.mark.parametrize("sampling, target", [
     (PoissonSampling(0.5), 1.0), (Everyone(), 1.0), (Everyone(), 20.0),
     # Each of a dozen trial multipliers takes the accountant a second or more.
@@ -162,7 +158,6 @@ def delta_of_gaussian(z, epsilon):
     return below(0.5 / z - epsilon * z) - math.exp(epsilon) * below(-0.5 / z - epsilon * z)
 
 
-@pytest.mark.slow
 @QUICK
 @given(st.floats(0.5, 50), st.integers(1, 2000), st.sampled_from([1e-3, 1e-5, 1e-7]))
 def test_rounds_of_everyone_are_one_gaussian_with_noise_over_root_rounds(z, rounds, delta):
@@ -172,7 +167,6 @@ def test_rounds_of_everyone_are_one_gaussian_with_noise_over_root_rounds(z, roun
         assert delta_of_gaussian(z / math.sqrt(rounds), epsilon) == pytest.approx(delta, rel=1e-4)
 
 
-@pytest.mark.slow
 def test_one_sampled_release_is_one_gaussian_at_a_smaller_delta():
     """Removing a client from a Poisson release: delta(log(1 + q(e^eps - 1))) = q delta_Gauss(eps)."""
     z, q, inner = 1.0, 0.1, 2.0
@@ -257,7 +251,6 @@ def test_the_live_number_never_falls(q, z, delta, total):
     assert line[-1] == ledger.epsilon(total)
 
 
-@pytest.mark.slow
 def test_a_resumed_run_reports_the_same():
     ledger = Ledger(PoissonSampling(0.1), 1.0, 1e-5)
     first = [ledger.so_far(done, 400) for done in (7, 77, 399, 400)]

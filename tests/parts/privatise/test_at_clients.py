@@ -77,7 +77,6 @@ def test_the_account_of_a_client_is_that_of_replacing_its_row():
     assert beyond(pure.epsilon(n)) == pytest.approx(1e-6, rel=1e-6) and pure.epsilon(n) < n * e
 
 
-@pytest.mark.slow
 def test_a_target_is_met_closely_and_unreachable_ones_are_refused():
     for mechanism in ("gaussian", "laplace"):
         z = local_multiplier_for(mechanism, 8.0, 1e-5, 20)
@@ -135,7 +134,6 @@ def test_the_clip_follows_the_share_within_it():
     assert part.bound(rows, mine)[3].tolist() == pytest.approx([0.6, 0.8])
 
 
-@pytest.mark.slow
 def test_the_count_is_noised_as_stated():
     # 4 000 counts of nothing among 100 clients with noise 5: ln C has deviation 0.2 * 5 / 100 = 0.01.
     part = fl.AdaptiveClip(noise_multiplier=1.0, delta=1e-5)
@@ -185,7 +183,6 @@ def explicit(world, w, x, y):
     return found
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("net", [fl.MLP(), fl.Logistic(), fl.CNN()], ids=["mlp", "logistic", "cnn"])
 def test_clipping_by_lengths_alone_is_clipping_each_gradient(net):
     world = digits(net)
@@ -244,7 +241,6 @@ def run(tmp_path_factory):
     return fl.run(e, out=tmp_path_factory.mktemp("dp") / "run", progress=False)
 
 
-@pytest.mark.slow
 def test_each_client_spends_by_its_own_rows(run):
     table = fl.client_epsilons(run)
     assert table.rounds.sum() == 18 and table.rounds.tolist() == run.clients.trips.tolist()
@@ -261,7 +257,6 @@ def test_each_client_spends_by_its_own_rows(run):
     assert run.history.epsilon.iloc[-1] == pytest.approx(table.epsilon.max())
 
 
-@pytest.mark.slow
 def test_an_account_per_client_of_local_noise(tmp_path):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=5), rounds=2, evaluate=QUIET, net=fl.Logistic(),
                       schedule=fl.Lockstep(sampler=fl.Fixed(m=3)), privatise=fl.LocalNoise(epsilon=6.0, delta=1e-3))

@@ -12,6 +12,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.compat.revisions import REVISION, Change
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.runs.preparation import ready
+from tests.marks import slow_except
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 CLIP = 1.5
@@ -99,18 +100,12 @@ def factors_of(path):
     return torch.tensor(path.get("factors", BALANCING), dtype=torch.float64)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [
         "kernel",
-        "plain",
-        "convolution",
         "untraced",
-        "closure",
-        "lazy",
-        "no kernel",
-        "pos_weight",
+        *slow_except(["plain", "convolution", "closure", "lazy", "no kernel", "pos_weight"]),
         pytest.param("equal weights", marks=pytest.mark.release),
         pytest.param("single logit", marks=pytest.mark.release),
         pytest.param("convolution, single logit", marks=pytest.mark.release),
@@ -134,7 +129,6 @@ def test_a_flipped_label_gets_the_weight_of_its_new_class():
     torch.testing.assert_close(found, factors_of({})[1 - Y] @ clipped(sample_gradients({}, 1 - Y)))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["kernel", "plain"])
 def test_the_weights_of_a_mitigation_multiply_them_and_the_noise(name):
     cells = 2 * (torch.arange(len(Y)) % 2) + Y

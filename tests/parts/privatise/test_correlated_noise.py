@@ -59,7 +59,6 @@ def test_fresh_noise_pays_for_each_turn():
 
 # --- the account of a whole run -------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_a_whole_run_costs_one_release(mechanism):
     ledger = CorrelatedNoise(mechanism=mechanism, noise_multiplier=1.0, delta=1e-5).ledger(InTurnSampling(10), 100, 40)
@@ -99,7 +98,6 @@ def test_what_has_no_known_participation_is_refused():
 
 # --- the noise itself -----------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_what_is_left_after_each_round_has_the_deviation_it_states(mechanism):
     """5 000 columns (two pieces of draws): the deviation of a deviation is 1 / sqrt(10 000) of it. With clip 0.5,

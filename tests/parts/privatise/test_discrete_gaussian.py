@@ -53,7 +53,6 @@ def test_the_account_is_that_of_the_oracle(row):
     assert found > row["epsilon_exact_if_gaussian"]
 
 
-@pytest.mark.slow
 def test_epsilon_grows_by_the_round_and_a_target_is_met():
     spent = [e.epsilon for e in fl.stream(SUM) if isinstance(e, RoundEnded)]
     assert spent == [plan_of(SUM).ledger.epsilon(n) for n in (1, 2, 3)] and spent[0] < spent[1] < spent[2]

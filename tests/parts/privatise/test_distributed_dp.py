@@ -47,7 +47,6 @@ def test_an_unclipped_update_is_rounded_once():
     assert torch.equal(conditionally_rounded(torch.full((1, 4), 100.0), 1.0, KEYS[:1]), torch.full((1, 4), 100.0))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"aggregate.weights": "capped"},
                                      {"local": fl.Streaming(steps=2, fragments=2, overlap=0), "rounds": 1}])
 def test_without_noise_it_is_the_clipped_mean(changes):

@@ -9,8 +9,6 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
 
-pytestmark = pytest.mark.slow
-
 ROUNDS, CLIP, CLIENTS = 4, 1e-3, 3
 STILL = {"lr": 1e-12, "steps": 1}   # steps of no length: what is in the model is its start and the noise
 LOCAL = {"sgd": fl.SGD(**STILL), "adamw": fl.AdamW(**STILL, weight_decay=0),

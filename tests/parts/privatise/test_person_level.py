@@ -23,7 +23,7 @@ from fedlab_widgets.runs.preparation import ready
 from ...gpu.stand_in import Card
 from .test_class_weights import closure
 
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 RANDOM = torch.Generator().manual_seed(0)
 IDS = torch.repeat_interleave(torch.tensor([70, *[1, 2, 3] * 6, 5]))[torch.randperm(111, generator=RANDOM)]
 PERSONS = 20
@@ -90,6 +90,7 @@ def test_a_step_clips_each_persons_mean_gradient_and_adds_the_noise(path, weight
     torch.testing.assert_close(found, expected / PERSONS, rtol=1e-6, atol=1e-7)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "fairness", ["parity_prices", "reweigh", pytest.param("fair_batch", marks=pytest.mark.release)]
 )
@@ -103,6 +104,7 @@ def test_mitigations_agree_on_all_paths_and_with_samples_that_are_persons(fairne
     torch.testing.assert_close(step(e)[1], step(e, fl.OneByOne(plain=True))[1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unit", ["person", pytest.param("sample", marks=pytest.mark.release)])
 def test_a_mock_gpu_agrees_with_the_cpu(unit):
     local = fl.Adam(steps=2, batch=5).private(noise_multiplier=0.5, unit=unit)
@@ -151,6 +153,7 @@ def test_epsilon_follows_from_the_steps_and_the_noise_that_were_drawn(monkeypatc
     assert (table.persons[0], table.q[0], table.epsilon[0]) == (PERSONS, 0.25, guarantee.epsilon)
 
 
+@pytest.mark.slow
 def test_what_protects_less_than_a_person_says_so(refused, tmp_path):
     e = experiment(**{"local.noise_multiplier": 1})
     for kind, change in {
@@ -167,6 +170,7 @@ def test_what_protects_less_than_a_person_says_so(refused, tmp_path):
     assert cpu_world(e.changed(task=validated, partition=fl.IID(clients=1))).protected_counts.tolist() == [PERSONS]
 
 
+@pytest.mark.slow
 def test_ids_of_copies_are_a_stored_value():
     x = np.arange(40.0).reshape(20, 2).repeat(2, 0)
     copies = fl.from_arrays(x, x[:, 0] > 20, split_by_id=True)

@@ -76,7 +76,6 @@ def test_without_clipping_and_noise_it_takes_the_steps_of_torch(optimiser, path)
     torch.testing.assert_close(trained(experiment(local=private).changed(**settings)), expected)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "plain", [fl.SGD(momentum=0.9, weight_decay=0.1), fl.Adam(lr=1e-3), fl.AdamW(lr=1e-3)], ids=repr
 )
@@ -118,7 +117,6 @@ def sampled(sampler, **settings):
     return fl.Experiment(task=task, local=local, schedule=fl.Lockstep(sampler=sampler), rounds=8).changed(**settings)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "sampler",
     [fl.InTurn(size=1), fl.Poisson(q=0.3), fl.BySize(m=1), pytest.param(fl.Fixed(m=2), marks=pytest.mark.release)],
@@ -190,7 +188,6 @@ def test_the_figure_counts_the_gradients_that_exceed_the_clip(tmp_path):
     assert fl.run(e, tmp_path / "run").figure("clipping").data.clipped.tolist() == pytest.approx(expected)
 
 
-@pytest.mark.slow
 def test_no_client_of_a_shared_noise_level_exceeds_the_target():
     generator = torch.Generator().manual_seed(0)
     sizes, rounds = torch.arange(400, 408), torch.randint(3, 7, (8,), generator=generator)
@@ -204,7 +201,6 @@ def test_no_client_of_a_shared_noise_level_exceeds_the_target():
     assert 2.97 < max(spent) <= account.epsilon(clients, finished=True) <= 3
 
 
-@pytest.mark.slow
 def test_centralised_training_draws_the_noise_that_its_epsilon_needs(tmp_path):
     local = fl.PrivateSGD(lr=1, steps=1, batch=None, epsilon=0.1)
     e = experiment(net=fl.MLP(hidden=(300,)), local=local, rounds=1).changed(method=fl.Centralised())
@@ -223,7 +219,6 @@ def test_the_lab_names_what_changes_beside_privacy(optimiser, others):
     assert relation(plain, private).keys == relation(private, plain).keys == ("privatise", *others)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("rate", [0.001, 0.1, 0.99])
 @pytest.mark.parametrize(("multiplier", "width"), [(0.03, 0.5), (0.6, 0.01), (20, 0.0002)])
 def test_the_quick_distribution_of_a_step_is_the_librarys(rate, multiplier, width):

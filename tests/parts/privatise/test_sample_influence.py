@@ -137,7 +137,6 @@ def test_an_update_depends_on_its_own_client_only(name):
     assert not all(torch.equal(one[name][0], other[name][0]) for name in one)
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*X contains values up to 500")
 def test_arrays_and_image_folders(tmp_path):
     def arrays(x, y):
@@ -246,7 +245,6 @@ def test_partitions_that_mix_samples_are_refused(partition, lazy, refused):
 DATA = TensorDataset(X, Y)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{"local": NOISY}, {"local": fl.BagSGD(epsilon=1.0)},
                                      {"evaluate.readings": fl.Decomposition(epsilon=1.0)}])
 @pytest.mark.parametrize("clients", [

@@ -28,6 +28,7 @@ from fedlab_widgets.parts import private_release
 from fedlab_widgets.parts.contributions import side_messages
 from fedlab_widgets.parts.local import private_loop
 from fedlab_widgets.parts.privatise.discrete_gaussian import displaces
+from tests.marks import slow_except
 
 CLIENTS, TARGET, CLIP, ROUNDS = 8, 0, 0.01, 3
 SLACK = 1 + 1e-5
@@ -337,7 +338,6 @@ def violations(mechanism, combinations):
     return {changes: size for changes, size in found.items() if isinstance(size, str) or (size or 0) > SLACK}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_the_neighbours_reach_the_mechanism(mechanism):
     assert 0.2 < moved(mechanism, {}) <= SLACK
@@ -349,8 +349,8 @@ def crossed(rows):
             for sampler, weighting, partition in rows]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("mechanism", ["gaussian", "gaussian, secure", "distributed", "local gaussian", "dp-sgd"])
+@pytest.mark.parametrize("mechanism", slow_except(
+    ["gaussian", "gaussian, secure", "distributed", "local gaussian", "dp-sgd"], "gaussian", "distributed"))
 def test_each_sampler_weighting_and_partition(mechanism):
     """Each value runs beside the defaults, since a refused value hides those that it is combined with."""
     alone = {*product(SAMPLERS, ["uniform"], ["default"]), *product(["full"], WEIGHTINGS, ["default"]),
@@ -406,7 +406,6 @@ def test_every_other_part(mechanism):
     assert violations(mechanism, [changes for changes in OTHER_PARTS if not kept & changes.keys()]) == {}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mechanism, changes", [
     ("gaussian", {"attack": "alie"}), pytest.param("synthetic", PARTITIONS["reuse"], marks=pytest.mark.release),
     pytest.param("gaussian, secure", {"schedule": fl.Lockstep(**SAMPLERS["dropout"])}, marks=pytest.mark.release)])

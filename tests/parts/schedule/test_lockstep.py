@@ -65,7 +65,6 @@ def test_those_who_drop_out_have_downloaded_the_model(line):
     assert len(set(came)) > 3
 
 
-@pytest.mark.slow
 def test_fixed_asks_everyone_equally_often():
     sampler, hits = fl.Fixed(m=3), torch.zeros(10)
     for i in range(500):
@@ -77,7 +76,6 @@ def test_fixed_asks_everyone_equally_often():
     assert fl.Fixed(m=30).draw(10, 1, seeds.keys(0, "sampling", 1, 0)).tolist() == list(range(10))
 
 
-@pytest.mark.slow
 def test_poisson_cohorts_are_binomial():
     sizes = [len(fl.Poisson(q=0.2).draw(50, 1, seeds.keys(i, "sampling", 1, 0))) for i in range(800)]
     mean = sum(sizes) / 800
@@ -88,7 +86,6 @@ def test_poisson_cohorts_are_binomial():
     assert fl.Poisson(q=1).sampling(4) == Everyone()
 
 
-@pytest.mark.slow
 def test_a_capped_poisson_cohort():
     """Three clients at 1/2, two at most: 0, 1, 2, 3 would come with chances 1, 3, 3, 1 in 8: (3 + 6 + 2)/8 = 11/8."""
     sampler = fl.Poisson(q=0.5, cap=2)

@@ -20,6 +20,8 @@ from fedlab_widgets.runs.figures.model_path import ModelPath
 from fedlab_widgets.runs.figures.round_picture import RoundPictures, notes
 from tests.widgets.lab.driving import board_of
 
+pytestmark = pytest.mark.slow
+
 BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(8,)), partition=fl.Dirichlet(alpha=1.0), rounds=2)
 FLIP = fl.SignFlip(liars=(2, 7))
 PRIVATE = fl.Mean(weights="uniform", denominator="expected")
@@ -71,7 +73,6 @@ def own_median(updates, weights):
     return updates.median(0).values
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("rule, kept, attack", [(fl.Krum(), 1, FLIP), (fl.Krum(), 1, "alie"),
                                                 (fl.Krum(select=4), 4, "alie"), (shortest, 1, "inner_product")])
 def test_a_selection_leaves_the_others_hollow(rule, kept, attack, tmp_path):
@@ -153,7 +154,6 @@ def test_secure_aggregation_shows_the_same_updates_and_says_whose_view_it_is(tmp
     assert run.privacy_report()["round picture"].covered == "no"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"attack": FLIP, "aggregate": fl.Median()}])
 def test_arrows_neither_flip_nor_spin(changes):
     drawn = pictures(fl.Experiment(net=fl.Logistic(), rounds=12, **{"local": fl.SGD(steps=5, batch=500)} | changes))
@@ -162,7 +162,6 @@ def test_arrows_neither_flip_nor_spin(changes):
         assert (before * after).sum(1).mean() > 0.75
 
 
-@pytest.mark.slow
 def test_the_path_is_a_sketch_of_the_models(tmp_path):
     """A model with fewer weights than the sketch has numbers loses nothing."""
     e = fl.Experiment(task=fl.Points(), net=fl.Logistic(), partition=fl.ByFeature(clients=4), rounds=5)
@@ -181,7 +180,6 @@ def test_the_path_is_a_sketch_of_the_models(tmp_path):
     assert all(before @ after > 0 for before, after in pairwise(heights))   # it is not mirrored as the run goes on
 
 
-@pytest.mark.slow
 def test_the_record_is_bounded_for_many_clients_and_large_models(monkeypatch):
     e = BASE.changed(partition=fl.IID(clients=200), attack=fl.SignFlip(liars=(199,)), net=fl.MLP(hidden=(400,)),
                      rounds=1)
@@ -220,7 +218,6 @@ SPARSE = {"embedding": bag, "frozen layer": lambda: bag(net=Bag(frozen=True)),
           "local layer": lambda: bag(distribute=fl.KeepLayers(layers=("words.*",)))}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("make", SPARSE.values(), ids=SPARSE)
 @pytest.mark.filterwarnings("ignore:.*unscaled features train poorly")   # they are indices
 def test_sparse_updates_have_their_cosines_and_weights(make, tmp_path):
@@ -233,7 +230,6 @@ def test_sparse_updates_have_their_cosines_and_weights(make, tmp_path):
     assert sum(found.weights) == pytest.approx(1, abs=2e-3)
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*unscaled features train poorly")   # they are indices
 def test_secure_sums_and_medians_of_a_large_model():
     plain, masked = first(bag()), first(bag(encode="secure_sum"))
@@ -243,7 +239,6 @@ def test_secure_sums_and_medians_of_a_large_model():
 
 
 @pytest.mark.parametrize("width", [8193, 2 * 8191, 64 * 8191 + 5, 1_200_000])
-@pytest.mark.slow
 def test_the_sketch_keeps_the_products_of_regular_vectors(width):
     at = torch.arange(width)
     vectors = torch.stack([at >= 0, at % 1024 == 0, at % 2 == 0, at >= width - 99, at < width // 2]).float()
@@ -262,7 +257,6 @@ def test_rounds_that_an_earlier_version_sampled_are_drawn_but_stay_out_of_a_late
 
 @pytest.mark.parametrize("value, precision", [(math.nan, "float32"), (math.inf, "float64"), (1e30, "float32"),
                                               (1e30, "float64"), (1e6, "float32"), (0.0, "float32")])
-@pytest.mark.slow
 def test_wild_updates_are_drawn_or_named(value, precision):
     class Wild(fl.SignFlip):
         def lie(self, rows, liars, keys, space):

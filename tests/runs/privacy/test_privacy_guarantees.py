@@ -48,7 +48,6 @@ def test_a_saved_spec_keeps_its_delta():
     assert privacy_guarantees(fl.Experiment.from_json(saved))[0].delta == pytest.approx(6**-1.1)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("changes", [
     {"privatise": fl.Gaussian(epsilon=3.0)}, {"privatise": fl.LocalNoise(noise_multiplier=1.0)},
     {"privatise": fl.Gaussian(noise_multiplier=0)}, {"local": fl.PrivateSGD(steps=2, batch=500, noise_multiplier=1.0)},
@@ -68,7 +67,6 @@ def test_dp_sgd_on_full_batches_is_composed_gaussians():
     assert guarantee.epsilon == pytest.approx(get_epsilon_gaussian(6 / math.sqrt(9), 1e-5))
 
 
-@pytest.mark.slow
 def test_dp_sgd_reports_the_worst_client(tmp_path):
     done = run(DIGITS.changed(partition=fl.Quantity(clients=6), local=fl.PrivateSGD(batch=64, noise_multiplier=2),
                               schedule=fl.Lockstep(sampler=fl.Fixed(m=3))), tmp_path)

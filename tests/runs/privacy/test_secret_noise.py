@@ -16,7 +16,7 @@ from fedlab_widgets.runs.store.run_folder import SNAPSHOT
 
 from ...parts.privatise.test_person_level import CLIP, PATHS, PERSONS, Y, experiment, step
 
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 SECRET = {"local.secret_noise": True, "local.noise_multiplier": 4}
 
 
@@ -67,6 +67,7 @@ def test_a_resume_costs_nothing_unless_a_round_is_trained_again(tmp_path, refuse
     refused(lambda: run.branch(3, out=tmp_path / "branch"), "secret")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_secret", [False, True])
 def test_every_output_prints_from_the_guarantee(is_secret, tmp_path):
     e = experiment(**SECRET | {"local.secret_noise": is_secret, "local.unit": "sample"})

@@ -14,6 +14,8 @@ from fedlab_widgets.course.teacher import asked_in
 
 from ...cells import run_cell
 
+pytestmark = pytest.mark.slow
+
 COURSE = Path(__file__).parents[3] / "notebooks"
 BOUND, ADAM, LAYER, MERGE = "distance-bound", "implement-fedadam", "lora-layer", "merge-adapters"
 FACTORS = "U[:, :rank] * root, root[:, None] * Vh[:rank]"

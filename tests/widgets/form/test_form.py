@@ -23,6 +23,8 @@ from fedlab_widgets.widgets.kit import field_texts
 
 from .recipes import VARIED
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def made():
@@ -98,7 +100,6 @@ FITS |= {("task", name): fl.Experiment(task=name) for name, cls in catalogue("ta
          if issubclass(cls, Downloadable)}   # choosing one in the menu waits for its download
 
 
-@pytest.mark.slow
 def test_a_partition_by_columns_can_switch_to_named_columns(form):
     form.show(fl.recipe("vertical"))
     typed(form, "partition.clients|columns", "columns")
@@ -121,7 +122,6 @@ def test_on_opening_there_are_lines_and_no_field():
     assert not any(hasattr(c, "value") for c in walk(form) if not isinstance(c, w.HTML))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("slot", "name"), [
     ("aggregate", "bucketing"), ("attack", "alie"), ("correct", "contrastive"), ("distribute", "own_models"),
     ("encode", "secure_sum"), ("evaluate", "writing"), ("fairness", "fair_thresholds"), ("local", "private_sgd"),
@@ -190,7 +190,6 @@ def plain(form, experiment):
             yield leaf.path
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("experiment", [fl.Experiment(attack="sign_flip", encode="top_k"), fl.recipe("dp-fedavg")])
 def test_changing_a_control_changes_exactly_its_path(form, experiment):
     form.show(experiment)
@@ -235,7 +234,6 @@ def test_a_bad_value_stays_typed_is_said_and_leaves_the_experiment(form):
     assert form.problem == "" and leaf.wrong is None and form.experiment.partition.skew == 0.5
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("path", "text", "says"), [
     ("net.hidden", "64, many", "integer"), ("net.hidden", "", "at least one item"),
     ("local.batch", "few", "integer"), ("rounds", 1.5, "integer"), ("name", "a/b", "must begin"),
@@ -262,7 +260,6 @@ def test_target_epsilon(form):
     assert form.sections["Privacy"].button.description == "Privacy: Central DP, clipping norm 0.5, ε 3, δ 1e-05"
 
 
-@pytest.mark.slow
 def test_a_choice_sets_what_it_needs_and_says_so(form):
     typed(form, "privatise", "gaussian")
     assert form.experiment.privatise == fl.Gaussian(noise_multiplier=None, epsilon=3.0) and form.problem == ""
@@ -347,7 +344,6 @@ def test_a_new_part_is_in_the_menus_of_an_open_form_at_once(form, path):
         _CATALOGUE[path].pop("sudden", None)
 
 
-@pytest.mark.slow
 def test_a_part_that_is_defined_again_shows_its_new_fields(form, own):
     form.refresh()
     typed(form, "partition", "late_share")
@@ -400,7 +396,6 @@ def test_a_broken_validator_is_said_and_raises_nothing(form):
         del _CATALOGUE["partition"]["brittle"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", VARIED)
 def test_show_sets_and_explains_every_control_and_changes_nothing(form, name):
     experiment, seen = fl.recipe(name), []
@@ -427,7 +422,6 @@ def test_every_recipe_can_be_shown(form, name):
     test_show_sets_and_explains_every_control_and_changes_nothing(form, name)
 
 
-@pytest.mark.slow
 def test_nets_of_ones_own_stay_and_a_method_that_cannot_train_them_is_refused(form):
     form.show(mine := fl.recipe("fedmd").changed(net=["logistic", "mlp"]))
     typed(form, "method", "local-only")
@@ -476,7 +470,6 @@ def test_the_slider_and_the_number_follow_each_other(form):
         assert alpha.scale.number(alpha.scale.position(number)) == number
 
 
-@pytest.mark.slow
 def test_lock_disables_every_control_and_unlock_frees_it(form):
     form.fields()
     form.settings.is_locked = True
@@ -495,7 +488,6 @@ def test_closed_sections_cost_nothing_and_old_fields_are_closed():
     assert old.comm is None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("recipes", "step"), [
     (("scaffold", "dp-fedavg", "vertical"), 1), pytest.param(BOOK, 17, marks=pytest.mark.release)])
 def test_no_method_leaves_a_setting_behind(recipes, step):

@@ -20,6 +20,8 @@ from fedlab_widgets.widgets.state.settings.trial import TRAINING
 
 from .recipes import VARIED
 
+pytestmark = pytest.mark.slow
+
 TAGGED = ("aggregate", "attack", "encode", "partition", "correct", "privatise")
 SLOTS = ("partition", *TRAINING, "attack")
 # They come with clients' own models: a button sets both.
@@ -107,7 +109,6 @@ def test_a_part_of_ones_own_stands_among_others_or_where_its_tag_says():
     assert [name for _, name in pairs][-2:] == ["new", "mine"]
 
 
-@pytest.mark.slow
 def test_a_visit_finds_what_is_off_and_why_and_a_change_discards_it():
     form = Form(fl.recipe("dp-fedavg"))
     leaf = form.field("aggregate")
@@ -141,7 +142,6 @@ def test_what_a_recipe_knows_how_to_make_fit_can_be_chosen():
     assert form.experiment.privatise.name == "discrete_gaussian" and form.problem == ""
 
 
-@pytest.mark.slow
 def test_what_fits_with_a_change_that_waits_is_free():
     def mark(form, name):
         return ChoiceCheck(form.host, "aggregate")({name: name})[name]
@@ -167,7 +167,6 @@ def test_a_list_says_what_is_in_it_already_and_what_the_choice_would_do():
     assert form.experiment.local.correct == (fl.Proximal(mu=0.1),)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["scaffold"])
 def test_whatever_is_off_is_one_choice_elsewhere_away(name):
     """Else disabling would shut a door: two choices of which each is off because of the other."""

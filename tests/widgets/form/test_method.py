@@ -16,6 +16,8 @@ from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
 
 from .recipes import VARIED
 
+pytestmark = pytest.mark.slow
+
 DEFENCES = [name for name, entry in BOOK.items() if entry.tag == "robust to liars"]
 ONE_ATTACKER = next(quick.experiment for quick in STARTS if quick.experiment.attack)
 
@@ -43,7 +45,6 @@ def own():
                          partition=[range(8), range(8, 15)], local=train, aggregate=rule)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", VARIED)
 def test_the_lab_requests_and_sweeps_agree_on_an_entry(name):
     setting = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(), local=fl.SGD(lr=0.03))
@@ -89,7 +90,6 @@ def test_privacy_goes_with_the_entry_that_brought_it_unless_it_was_edited():
     form.close()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", VARIED)
 def test_no_method_discards_own_data_or_model(own, name):
     for start in ("fedavg", "my name"):
@@ -111,7 +111,6 @@ def test_another_method_replaces_the_users_training_and_keeps_their_aggregator(o
     assert picked(own, "fedprox", "krum", "ifca", "fedavg") == setting.changed(aggregate=own.aggregate)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("slot, label, other", [
     ("task", "<my> data", "digits"), ("net", "Linear", "mlp"), ("partition", "Your indices", "iid"),
     ("local", "train", "sgd"), ("aggregate", "rule", "median")])

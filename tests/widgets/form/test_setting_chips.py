@@ -19,6 +19,8 @@ from fedlab_widgets.widgets.state.settings.setting_chips import chips, without
 
 from .recipes import VARIED
 
+pytestmark = pytest.mark.slow
+
 SHOWN = ("task", "clients", "partition", "parameter", "method", "aggregate", "fairness", "privatise", "epsilon")
 SCENARIOS = [experiments_of(entry) for entry in featured()]
 EVERY = [*(e for pair in SCENARIOS for e in pair), *(each.experiment for each in (*STARTS, *BOOK.values()))]
@@ -72,7 +74,6 @@ def test_the_examples_are_known_by_name():
     assert tuple(each.experiment.name for each in STARTS) == EXAMPLES
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("recipes", [
     ("scaffold", "dp-fedavg", "vertical"), pytest.param(BOOK, marks=pytest.mark.release)], ids=["some", "all"])
 def test_a_method_from_the_menu_has_no_chips(form, recipes):
@@ -82,7 +83,6 @@ def test_a_method_from_the_menu_has_no_chips(form, recipes):
         assert chips(form.experiment) == [], name
 
 
-@pytest.mark.slow
 @some_or_all
 def test_different_experiments_look_different_and_every_chip_can_go(experiments):
     seen = {}
@@ -104,7 +104,6 @@ def test_different_experiments_look_different_and_every_chip_can_go(experiments)
         assert not paths or e.partition.splits_columns or (paths, e.privatise.name) == (["encode"], "discrete_gaussian")
 
 
-@pytest.mark.slow
 @some_or_all
 def test_every_number_and_switch_of_every_part_changes_the_screen(experiments):
     places = {(path, type(part)): (e, part) for e in experiments for path, part in paths_of(e)}
@@ -120,7 +119,6 @@ def test_every_number_and_switch_of_every_part_changes_the_screen(experiments):
                 assert changed == e or screen(changed) != before, (e.name, path, name)
 
 
-@pytest.mark.slow
 @some_or_all
 def test_fedavg_after_any_scenario_or_recipe_is_fedavg_or_waits(form, experiments):
     for e in experiments:
@@ -159,7 +157,6 @@ def test_a_mitigation_takes_its_schedule_with_it(form):
     assert form.experiment == PLAIN
 
 
-@pytest.mark.slow
 @some_or_all
 def test_the_code_of_every_scenario_names_no_other_recipe_and_reproduces_it(experiments):
     for e in experiments:

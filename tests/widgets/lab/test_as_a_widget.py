@@ -41,6 +41,7 @@ def trained(lab):
     return ended(lab)
 
 
+@pytest.mark.slow
 def test_traits_are_observed_and_linked(make):
     lab, runs, experiments, slider = make(), [], [], w.IntSlider(max=4)
     lab.observe(lambda change: runs.append(change.new), "run")
@@ -85,6 +86,7 @@ def test_an_observers_exception_is_shown_and_the_run_goes_on(make):
     assert "ZeroDivisionError" in lab._problem.value and "ZeroDivisionError" in lab.board.controls["problem"]
 
 
+@pytest.mark.slow
 def test_an_observer_can_start_the_next_run(make):
     lab, rounds = make(), []
 
@@ -132,6 +134,7 @@ def test_a_slider_has_its_own_value_and_only_valid_ones(name):
         assert fl.experiments.paths.value_at(e, path) in stops, path
 
 
+@pytest.mark.slow
 def test_live_replaces_the_run_in_progress_and_reuses_finished_ones(make, tmp_path):
     lab = make(live=True, show=["local.lr"], views=["convergence"])
     first = ended(lab)
@@ -159,6 +162,7 @@ def with_module(width):
     return SMALL.changed(net=torch.nn.Sequential(torch.nn.Linear(2, width), torch.nn.Linear(width, 2)))
 
 
+@pytest.mark.slow
 def test_an_edited_cell_compares_its_model_with_the_earlier_one(make):
     first = trained(make(with_module(2)))
     lab = make(with_module(8))

@@ -16,6 +16,8 @@ from fedlab_widgets.widgets.state.settings.client_roles import MAX_IDS as NAMED
 from fedlab_widgets.widgets.state.settings.first_screen import change_clients
 from fedlab_widgets.widgets.state.settings.partition_preview import Preview, apart
 
+pytestmark = pytest.mark.slow
+
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10))
 
 
@@ -52,7 +54,6 @@ class Wired:
 PART, LIES = 3, 4   # places in a row of the message
 
 
-@pytest.mark.slow
 def test_the_rows_are_those_of_the_run():
     e = fl.Experiment(partition=fl.ByGroup(clients=4))
     shards = world_of(e, torch.device("cpu")).shards
@@ -228,7 +229,6 @@ def test_sorting_and_the_rows_beyond():
     assert w.e.schedule.clients == tuple(range(299)) and w.column(0)[0] == 1
 
 
-@pytest.mark.slow
 def test_accuracy_of_another_partition_is_not_shown():
     w = Wired(accuracy=[0.5, 0.25])
     assert not w.table.table["read"]
@@ -236,7 +236,6 @@ def test_accuracy_of_another_partition_is_not_shown():
     assert w.table.table["read"] and w.column(5) == [0.5] * 9 + [None]
 
 
-@pytest.mark.slow
 def test_a_change_is_one_small_message_and_no_change_is_none():
     w = Wired(fl.Experiment(partition=fl.ByGroup(clients=1000)))
     sent = []
@@ -252,7 +251,6 @@ def test_the_words_of_its_heads_explain_themselves():
         assert [line.split(": ")[0] for line in text.split("\n")[1:]] == ["Example", "Try"]
 
 
-@pytest.mark.slow
 def test_clients_that_share_rows_are_shown_with_the_rows_they_share():
     # 32,561 rows dealt to 4 holdings: 8,141 and three times 8,140; client i of 20 has that of i mod 4.
     preview = Preview.of(fl.Experiment(partition=fl.Reuse(clients=20, of=fl.IID(clients=4))))
@@ -303,7 +301,6 @@ def test_a_tick_that_would_name_a_crowd_is_refused_with_the_way_out():
     assert w.send("part", 3, False) == "" and len(w.e.schedule.clients) == NAMED
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("change", "said"), [({}, True), ({"attack.scale": 10}, False), *(
     ({"aggregate": rule}, False) for rule in ("median", "majority_sign", "norm_clipping"))])
 def test_a_lie_too_weak_to_show_is_said(change, said):

@@ -21,6 +21,8 @@ from fedlab_widgets.widgets.state.settings.main_controls import CONTROLS
 
 from .test_what_the_screen_shows import ask, chips, page_of
 
+pytestmark = pytest.mark.slow
+
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), rounds=3)
 USUAL = fl.Experiment()
 CENTRAL = {"privatise": fl.Gaussian(epsilon=3.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
@@ -56,7 +58,6 @@ def test_a_change_of_method_states_the_values_that_the_user_gave(name, before, a
     assert found.keys == ("method",) and re.findall(r"\d[\d.]*", found.text) == numbers
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("key", ["method"])
 def test_a_featured_choice_is_one_change_in_its_menus_words(screen, key):
     s = screen()
@@ -100,7 +101,6 @@ def test_a_long_list_of_changes_is_counted_in_full():
     assert found.distance == 5 and found.text.count("→") == 2 and "3" in found.text.rpartition(";")[2]
 
 
-@pytest.mark.slow
 def test_a_run_keeps_its_name_and_colour_everywhere(screen, tmp_path):
     s, seen = screen(DIGITS), {}
     for choices in ({}, {"partition": "dirichlet"}, {"aggregate": "median"}, {"partition": "iid"}, {}):
@@ -121,7 +121,6 @@ def test_a_run_keeps_its_name_and_colour_everywhere(screen, tmp_path):
     assert (other.board.runs()[0].name, other.board.runs()[0].style) == seen[listed[0].path.resolve()]
 
 
-@pytest.mark.slow
 def test_a_name_begins_with_the_latest_change_even_within_an_entry(screen):
     s = screen(DIGITS.changed(rounds=1))
     for choices in ({}, {"privatise": "private_sgd"}, {"epsilon": 1}, {"epsilon": 8}):
@@ -129,7 +128,6 @@ def test_a_name_begins_with_the_latest_change_even_within_an_entry(screen):
     assert chips(s.lab) == ["FedAvg", "DP-SGD", "ε 1, DP-SGD", "ε 8, DP-SGD"]
 
 
-@pytest.mark.slow
 def test_a_name_has_the_method_with_its_numbers(screen):
     s = screen(DIGITS.changed(rounds=1))
     for method in (fl.FedAdam(), fl.FedYogi(lr=0.1), fl.FedYogi(lr=0.02), fl.FedProx(mu=0.5)):
@@ -138,7 +136,6 @@ def test_a_name_has_the_method_with_its_numbers(screen):
     assert chips(s.lab) == ["FedAdam", "FedYogi, lr 0.1", "FedYogi, lr 0.02", "FedProx, mu 0.5"]
 
 
-@pytest.mark.slow
 def test_a_pin_outlasts_runs_and_opening_a_run_writes_nothing(screen, tmp_path):
     s = screen(DIGITS)
     s.start(), s.set(aggregate="median"), s.start(), s.set(partition="dirichlet"), s.start()
@@ -195,7 +192,6 @@ def repeated(lab):
     return " ".join(clause.text for clause in lab.board.curves["sentence"]["clauses"])
 
 
-@pytest.mark.slow
 def test_both_runs_are_repeated_with_further_seeds(screen, tmp_path):
     s = screen(DIGITS.changed(seed=5))
     s.start()
@@ -214,7 +210,6 @@ def test_both_runs_are_repeated_with_further_seeds(screen, tmp_path):
     assert f"[{np.mean(gains):+.1f} ± {half:.1f}]".replace("-", "−") in said
 
 
-@pytest.mark.slow
 def test_a_defence_without_an_attacker_leads_to_its_standard_setting(screen):
     s = screen(DIGITS)
     s.start(), s.set(aggregate="median")

@@ -22,6 +22,8 @@ from fedlab_widgets.widgets.share import findings as shared
 from fedlab_widgets.widgets.share.menus import Menu
 from tests.widgets.lab.driving import board_of
 
+pytestmark = pytest.mark.slow
+
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), rounds=8)
 CHANGES = {
     "plain": {},
@@ -61,7 +63,6 @@ def side(record):
     return Side(record, ClientResults(record.experiment, record.start))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("effects", "leading", "expected"),
     [

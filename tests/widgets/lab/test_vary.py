@@ -14,7 +14,7 @@ from fedlab_widgets.widgets.state.history import MAX_RUNS
 from fedlab_widgets.widgets.state.settings.first_screen import outcome
 from fedlab_widgets.widgets.state.settings.partition_preview import Preview
 
-pytestmark = pytest.mark.filterwarnings("ignore")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=5), rounds=2)
 
 
@@ -38,7 +38,6 @@ def logs(folder):
     return {path: path.stat().st_mtime_ns for path in folder.glob("vary-*/*/seed-*/events*")}
 
 
-@pytest.mark.slow
 def test_curves_equal_single_runs_and_their_code_draws_them_without_training(screen, tmp_path):
     s = screen(DIGITS)
     s.lab.vary("malicious", [0, 40], seeds=2)
@@ -60,7 +59,6 @@ def test_curves_equal_single_runs_and_their_code_draws_them_without_training(scr
     assert asyncio.run(s.lab.wait(60)).experiment == s.lab.experiment == DIGITS.changed(attack=fl.SignFlip(liars=0.4))
 
 
-@pytest.mark.slow
 def test_each_value_is_what_its_control_sets(screen):
     s = screen(fl.Experiment(task=fl.HeartDisease(), partition=fl.ByGroup(clients=8), rounds=1))
     first = s.lab.experiment
@@ -74,7 +72,6 @@ def test_each_value_is_what_its_control_sets(screen):
         s.send(op="restore")
 
 
-@pytest.mark.slow
 def test_refused_and_diverged_values_are_gaps(screen):
     s = screen(DIGITS.changed(attack=fl.SignFlip(scale=1000), rounds=12))
     s.lab.vary("aggregate", ["Mean", "median"], seeds=1)
@@ -85,7 +82,6 @@ def test_refused_and_diverged_values_are_gaps(screen):
     assert ended(s.lab)["gaps"] == [["refused", "", "refused", "refused"]]
 
 
-@pytest.mark.slow
 def test_a_long_job_waits_and_finished_runs_are_reused(screen, tmp_path, monkeypatch):
     s = screen(DIGITS)
     own = s.start()
@@ -129,7 +125,6 @@ def test_a_run_is_adopted_only_if_it_equals_the_point(screen, tmp_path):
     assert fl.open_run(folder).history.equals(equal.history)
 
 
-@pytest.mark.slow
 def test_a_curve_over_epsilon_states_the_automatic_rate(screen):
     e = fl.Experiment(task=fl.Digits(), rounds=2)
     rate = e.changed(local=e.local.private(0.1)).local.lr
@@ -150,7 +145,6 @@ def test_typed_values_are_read_or_refused(screen, refused):
     refused(lambda: lab.vary("clients", seeds=0), "0", "50")
 
 
-@pytest.mark.slow
 def test_no_run_is_lost_to_later_ones_or_to_a_restart(screen, tmp_path, monkeypatch):
     s = screen(DIGITS)
     first = s.start()
@@ -176,7 +170,6 @@ def test_no_run_is_lost_to_later_ones_or_to_a_restart(screen, tmp_path, monkeypa
     again.retire()
 
 
-@pytest.mark.slow
 def test_the_skew_slider_starts_where_clients_are_alike(screen):
     task = fl.from_arrays([[i / 300] for i in range(300)], [0, 1] * 150, group=[0, 1, 2] * 100)
     s = screen(fl.Experiment(task=task, partition=fl.ByGroup(clients=3)))
@@ -185,7 +178,6 @@ def test_the_skew_slider_starts_where_clients_are_alike(screen):
     assert (counts.amax(0) - counts.amin(0)).max() <= 1
 
 
-@pytest.mark.slow
 def test_curves_are_named_after_what_they_trained(screen):
     s = screen(DIGITS.changed(aggregate="median"))
     s.lab.vary("Malicious", [0, 20.5], seeds=1)
@@ -203,7 +195,6 @@ def test_curves_are_named_after_what_they_trained(screen):
     assert ended(s.lab)["cards"] == state["cards"]
 
 
-@pytest.mark.slow
 def test_the_curve_of_earlier_code_keeps_its_points(screen):
     cell = {"__name__": "__main__"}
     exec("SIGN = 1\ndef signed(updates, weights):\n    return SIGN * updates.mean(0)", cell)
@@ -218,7 +209,6 @@ def test_the_curve_of_earlier_code_keeps_its_points(screen):
     assert cell["figure"].data["mean"][:4].dropna().tolist() == [accuracy, *second]
 
 
-@pytest.mark.slow
 def test_the_chosen_entry_keeps_its_values(screen):
     e = DIGITS.changed(partition=fl.Dirichlet(clients=5, alpha=3), method=fl.FedProx(mu=0.3))
     settings = screen(e).lab.form.settings
@@ -227,7 +217,6 @@ def test_the_chosen_entry_keeps_its_values(screen):
     )
 
 
-@pytest.mark.slow
 def test_a_share_must_be_whole_clients_of_each_curve(screen, refused):
     s = screen(DIGITS)
     axis = proposed_axis(s.lab.form.settings, "malicious").with_values([20, 40])
@@ -238,7 +227,6 @@ def test_a_share_must_be_whole_clients_of_each_curve(screen, refused):
     assert CurveSweep(axis, s.lab.form.settings.copy()).experiment("40").attack.liars == 0.4
 
 
-@pytest.mark.slow
 def test_a_huge_error_gets_a_logarithmic_axis(screen):
     task = fl.from_arrays([[i / 200] for i in range(200)], [i / 7 for i in range(200)])
     lab = screen(DIGITS.changed(task=task, net=fl.Logistic(), attack=fl.SignFlip(scale=1000))).lab
@@ -249,7 +237,6 @@ def test_a_huge_error_gets_a_logarithmic_axis(screen):
     assert fl.plot_sweeps(lab.sweeps).figure.layout.yaxis.type == "log"
 
 
-@pytest.mark.slow
 def test_groups_without_a_favourable_class_are_compared_by_accuracy(screen):
     data = fl.Digits().load()
     lab = screen(DIGITS.changed(task=fl.from_arrays(data.x, data.y, group=data.y % 3))).lab

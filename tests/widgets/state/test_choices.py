@@ -16,6 +16,8 @@ from fedlab_widgets.widgets.state.settings.main_controls import controls
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
 from fedlab_widgets.widgets.state.settings.settings import Settings
 
+pytestmark = pytest.mark.slow
+
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), rounds=2)
 COMBINABLE = {
     "method": "fedprox",
@@ -47,7 +49,6 @@ def test_a_method_keeps_the_aggregator_the_mitigation_and_the_compression():
     assert chosen(fl.Experiment(**beside), ("method", "fedprox")).experiment == expected.changed(name="fedprox")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_the_order_of_the_clicks_does_not_matter(seed):
     draw = random.Random(seed)
@@ -81,7 +82,6 @@ def test_excluded_clients_stay_few_and_leave_with_their_dataset():
     assert settings.experiment.schedule.clients is None
 
 
-@pytest.mark.slow
 def test_an_example_leaves_with_its_dataset_and_the_users_choices_stay():
     for example in STARTS:
         settings = chosen(fl.Experiment(), ("encode", "top_k"))
@@ -146,7 +146,6 @@ def test_edits_of_a_mechanism_stay_under_a_private_method_or_return_after_it(met
     assert settings.experiment == before
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mechanism", ["private_sgd", "gaussian"])
 def test_no_private_method_takes_the_users_epsilon_away(mechanism):
     start = chosen(DIGITS, ("privatise", mechanism), ("epsilon", 0.5))
@@ -170,7 +169,6 @@ def test_a_method_announces_that_it_replaces_the_users_learning_rate():
     assert choose(Settings(DIGITS), "method", "dp-sgd-local") == ""
 
 
-@pytest.mark.slow
 def test_a_way_out_for_a_method_does_not_make_its_parts_the_users_choices():
     settings = chosen(fl.Experiment(encode=fl.TopK()), ("privatise", "gaussian"))
     choose(settings, "method", "krum")
@@ -219,7 +217,6 @@ def test_another_trust_keeps_the_settings_of_dp_sgd_and_the_shares_follow_the_cl
     assert (local.shared_by, local.epsilon, local.clip, local.secret_noise) == (10, 2, 1.5, True)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("trusted", ["server", "secure_sum"])
 @pytest.mark.parametrize(
     "key, value",
