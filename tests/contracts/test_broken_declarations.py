@@ -7,6 +7,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts import ContractBroken
 from fedlab_widgets.parts.server.base import Server
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_docstring_without_a_source(broken_by):
     class Anonymous(Server):
@@ -38,7 +40,6 @@ def test_a_field_without_a_description(broken_by):
     assert "lr" in broken_by(Mute, "fields", only="fields")
 
 
-@pytest.mark.slow
 def test_a_field_that_takes_anything(broken_by):
     class Lenient(Server):
         """Add the update to the model, with a step size that is put right silently.
@@ -95,7 +96,6 @@ def test_a_class_outside_the_catalogue_or_without_defaults():
         fl.check_part(int)
 
 
-@pytest.mark.slow
 def test_style_is_advice_beside_what_is_wrong():
     class Terse(Server):
         """Add the update to the model."""

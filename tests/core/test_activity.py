@@ -12,6 +12,8 @@ from fedlab_widgets.core.activity import Activity, Loop, delegating, track, watc
 from fedlab_widgets.widgets.lab.board_feed import _within_round
 from fedlab_widgets.widgets.state import runner as running
 
+pytestmark = pytest.mark.slow
+
 
 def test_unwatched_loops_are_left_alone():
     items = [1, 2]
@@ -66,7 +68,6 @@ class Watched(nn.Module):
         return self.linear(x.flatten(1))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("where", ["figures", "views"])
 def test_stop_cancels_a_long_evaluation_and_the_run_resumes_exactly(tmp_path, monkeypatch, same_bits, facts, where):
     """Per-client state has been written by then, so the round must not reach a checkpoint."""

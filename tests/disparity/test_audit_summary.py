@@ -11,6 +11,8 @@ from fedlab_widgets import BadInput
 from fedlab_widgets.disparity.audit import Audit
 from fedlab_widgets.disparity.audit_summary import HIDDEN, MOST_ROWS, hidden, page
 
+pytestmark = pytest.mark.slow
+
 
 def made(counts, groups=("f", "m"), good=1):
     counts = np.asarray(counts)
@@ -116,7 +118,6 @@ def known(shown, total, low, high):
     return width
 
 
-@pytest.mark.slow
 def test_nothing_hidden_can_be_worked_out():
     """From the printed table alone, no hidden number is known to less than ten values."""
     assert sum(map(attacked, range(25))) > 25
@@ -181,7 +182,6 @@ def test_corners_of_the_picture_are_of_tens():
             assert share == 1 or abs(people - 10 * round(people / 10)) < 0.06 / 176 * n    # a coordinate's rounding
 
 
-@pytest.mark.slow
 def test_many_clients_are_pooled():
     text = page(made(BIG * 100))
     rows = table(text)
@@ -194,7 +194,6 @@ def test_names_are_not_markup():
         BIG, groups=("<b>f", "<b>m")))
 
 
-@pytest.mark.slow
 def test_three_groups_and_an_empty_one(monkeypatch):
     monkeypatch.setattr("fedlab_widgets.disparity.pid.CONE_CELLS", 0)   # three groups get 20 draws
     counts = np.zeros((3, 4, 2, 2), int)
@@ -218,7 +217,6 @@ def test_wrong_paths(name, words, tmp_path):
         made(BIG).save(tmp_path / name)
 
 
-@pytest.mark.slow
 def test_two_pages(tmp_path):
     """Printed by a real browser, where there is one; with one client, the fewest lines, and with many."""
     assert made(BIG).save(tmp_path / "a.html").read_text().startswith("<!doctype html>")

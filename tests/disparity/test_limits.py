@@ -14,6 +14,8 @@ from fedlab_widgets.disparity.audit import Audit
 from fedlab_widgets.disparity.limits import frontier, limits
 from fedlab_widgets.disparity.pid import decompose
 
+pytestmark = pytest.mark.slow
+
 SCENARIOS = json.loads((Path(__file__).parents[1] / "oracles" / "pid.json").read_text())["aglfop"]["scenarios"]
 POINTS = [(name, point) for name, s in SCENARIOS.items() for point in s["points"]]
 ADULT = np.array([[14423, 1769], [22732, 9918]])   # [group, label]
@@ -34,7 +36,6 @@ def coin(h):
     return -(h * np.log2(h) + (1 - h) * np.log2(1 - h))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("name", "point"), POINTS, ids=[f"{n}-{p['eps_g']}-{p['eps_l']}" for n, p in POINTS])
 def test_reference_optima(name, point):
     best = limits(people(name), point["eps_g"], point["eps_l"])
@@ -47,7 +48,6 @@ def test_reference_optima(name, point):
 
 # --- by hand ------------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 def test_label_is_group_and_two_clients_alike():
     # Label = group, 30 people of group 0 and 70 of group 1 at clients that are alike. Equal rates r for both groups:
     # accuracy .3 (1 - r) + .7 r, at best .7 = the larger group's share. Without limits it is 1.
@@ -89,7 +89,6 @@ def test_masked_clients_are_globally_fair_at_no_cost():
     assert best.local_more > 1 and best.local_price == math.inf and best.global_price == 0
 
 
-@pytest.mark.slow
 def test_one_client_against_brute_force():
     # One client, two groups of shares P(z) and base rates b(z). At a rate h(z) the least error is P(z) |h - b|: try
     # all pairs of rates on a fine grid. The grid finds no more than the best, and nearly that.
@@ -106,7 +105,6 @@ def test_one_client_against_brute_force():
 
 # --- properties ---------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("shape", "caps"), [
     ((3, 2, 4), (0.01, 0.02)), ((2, 2, 3), (0, 0.02)), ((2, 2, 40), (0.01, 0)), ((10, 2, 2), (0, 0)),
     ((2, 2, 1), (0, math.inf))])
@@ -124,7 +122,6 @@ def test_the_table_keeps_the_people_and_the_limits(shape, caps):
     assert 0 <= best.gap < 1e-5
 
 
-@pytest.mark.slow
 def test_monotone_and_concave():
     front = frontier(draw(1, (3, 2, 3)), np.linspace(0, 0.04, 5), np.linspace(0, 0.08, 5))
     assert front.gap < 1e-6
@@ -134,7 +131,6 @@ def test_monotone_and_concave():
         assert (np.diff(steps, axis=axis) <= 1e-6).all()     # each hundredth buys less than the one before
 
 
-@pytest.mark.slow
 def test_the_frontier_is_limits_on_a_grid():
     counts, seen = draw(2, (2, 2, 4)), []
     front = frontier(counts, [0, 0.004], [0.001, 0.1], on_row=lambda *at: seen.append(at))
@@ -152,7 +148,6 @@ def test_the_frontier_is_limits_on_a_grid():
     assert plain.accuracy[-1, -1] == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "shape", "shares"), [(0, (2, 2, 3), (0.5, 0.3)), (1, (3, 2, 2), (0.2, 0.6))])
 def test_prices_are_the_slopes(seed, shape, shares):
     counts = draw(seed, shape)
@@ -181,7 +176,6 @@ def test_a_limit_that_holds_anyway_is_free_and_words_say_so():
     assert f"would gain {zero.global_more:.2f} accuracy points" in zero.sentences[1]
 
 
-@pytest.mark.slow
 def test_empty_groups_and_clients_change_nothing():
     counts = draw(5, (2, 2, 3))
     wide = np.zeros((4, 2, 6), int)
@@ -191,7 +185,6 @@ def test_empty_groups_and_clients_change_nothing():
         assert some.accuracy == pytest.approx(more.accuracy, abs=1e-7) and more.table.shape == (4, 2, 2, 6)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("most", [1e-4, 1e-12])
 def test_near_zero_the_gap_stays_honest(most):
     # A thousandth of a limit has at least a thousandth of the gain (concave), and never less than a limit of zero.
@@ -211,7 +204,6 @@ def model(rates, counts):
     return np.stack([counts * (1 - rates), counts * rates], 2).round().astype(int)
 
 
-@pytest.mark.slow
 def test_post_processing_by_hand():
     # 100 people in each of the four kinds. Group 0 has (fpr, tpr) = (.2, .8): right on .8. Group 1 has (.7, .3), worse
     # than chance: flipped, (.3, .7), right on .7. Together .75, where plain limits say 1. Both predict 1 for half of a
@@ -238,7 +230,6 @@ def test_opposite_mistakes_are_mended_only_by_who_knows_the_client():
 
 @pytest.mark.parametrize(("each_client", "caps"), [
     (False, ()), (False, (0.004, 0.01)), (True, (0.004, 0.01)), (True, (0, 0))])
-@pytest.mark.slow
 def test_rates_stay_in_the_parallelogram(each_client, caps):
     counts = draw(4, (2, 2, 3), 200)
     rates = np.random.default_rng(4).uniform(0.1, 0.45, counts.shape) + np.array([0, 0.4])[:, None]
@@ -257,7 +248,6 @@ def test_rates_stay_in_the_parallelogram(each_client, caps):
 
 # --- input --------------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 def test_an_audit_is_read_and_labels_beyond_two_are_one():
     counts = np.random.default_rng(0).integers(5, 40, (3, 2, 3, 3))   # [client, group, label, prediction]
     audit = Audit(counts, ("f", "m"), ("a", "b", "c"), 1, ("x", "y", "z"))

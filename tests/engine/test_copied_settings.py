@@ -6,7 +6,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 
-pytestmark = pytest.mark.filterwarnings("error:.*was changed")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error:.*was changed")]
 SETTING = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), local=fl.SGD(steps=1), rounds=2)
 
 

@@ -8,6 +8,8 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Answered, Started
 
+pytestmark = pytest.mark.slow
+
 E = fl.Experiment(name="plane", task=fl.Points(rows=200), partition=fl.ByFeature(clients=3), net=fl.MLP(hidden=(16,)),
                   rounds=3)
 

@@ -12,6 +12,8 @@ from fedlab_widgets.experiments.paths import value_at
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.runs.preparation import ready
 
+pytestmark = pytest.mark.slow
+
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=6), rounds=2)
 
 
@@ -59,7 +61,6 @@ def test_a_users_message_is_a_problem_of_its_part_and_a_broken_check_is_not_hidd
         BASE.problems(aggregate=Broken())
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.* was removed, because it cannot be kept")
 @pytest.mark.parametrize("pairs", [32, pytest.param(120, marks=pytest.mark.release)])
 def test_conflicts_between_recipes_name_settings_that_exist(pairs):

@@ -15,6 +15,8 @@ from fedlab_widgets.engine.execution.executors import fitting
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 
+pytestmark = pytest.mark.slow
+
 SIZES = (5, 9, 14, 3, 20)
 RANDOM = np.random.default_rng(0)
 CLIENT = np.repeat(np.arange(len(SIZES)), SIZES)
@@ -84,7 +86,6 @@ def test_the_held_out_share(task, validation, share):
     assert world.data.validation == share
 
 
-@pytest.mark.slow
 @PATHS
 @pytest.mark.parametrize("batch", [4, None])
 def test_momentum_is_kept_by_each_client(net, batch):
@@ -96,7 +97,6 @@ def test_momentum_is_kept_by_each_client(net, batch):
     close(ours, w)
 
 
-@pytest.mark.slow
 @PATHS
 def test_stragglers_send_partial_work(net):
     ours, cohorts, w, clients = loop(BASE.changed(net=net, local=fl.SGD(epochs=4, batch=8, stragglers=0.6)))
@@ -146,7 +146,6 @@ def test_new_state_resumes_exactly(tmp_path):
     close(parameters_to_vector(run.resume().model().parameters()).detach(), trained(e)[1])
 
 
-@pytest.mark.slow
 def test_sampling_by_size_equals_successive_weighted_draws():
     world, sizes = world_of(BASE, "cpu"), np.array(SIZES) / sum(SIZES)
     sampler, keys = fl.BySize(m=2), world.keys("sampling", 1, torch.arange(1500))
@@ -214,7 +213,6 @@ def test_flambys_split_and_scaling_by_client():
     assert seen.test_x is data.test_x and not seen.x[data.client == 2, data.features.index("chol")].any()
 
 
-@pytest.mark.slow
 def test_adult_with_all_columns():
     data = fl.AdultAllColumns().load()
     assert (data.x.shape, len(data.test_y), int(data.y.sum())) == ((32561, 108), 16281, 7841)

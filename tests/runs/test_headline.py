@@ -5,6 +5,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.runs.store.run_folder import RunFolder
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_run_shows_its_end_and_its_picture(whole):
     html, last = whole._repr_html_(), whole.history.accuracy.iloc[-1]

@@ -8,6 +8,7 @@ import fedlab_widgets as fl
 QUICK = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), net=fl.Logistic(), rounds=4, evaluate__every=2)
 
 
+@pytest.mark.slow
 def test_every_column_with_numbers_is_drawn_in_its_rounds(tmp_path):
     run = fl.run(QUICK.changed(privatise=fl.LocalDP(epsilon=8)), tmp_path / "run", progress=False)
     columns = run.history.select_dtypes("number").dropna(axis=1, how="all").columns
@@ -54,6 +55,7 @@ def test_the_reported_epsilon_is_that_of_the_history(tmp_path):
     assert fl.run(QUICK, tmp_path / "plain", progress=False).reported["epsilon"] is None
 
 
+@pytest.mark.slow
 def test_several_seeds_give_their_mean_and_standard_deviation(tmp_path):
     run = fl.run(QUICK, tmp_path / "run", seeds=3, workers=1, progress=False)
     losses = [each.history.loss.iloc[-1] for each in (run, *run.replicates)]

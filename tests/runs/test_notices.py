@@ -10,10 +10,11 @@ from torch import nn
 import fedlab_widgets as fl
 from tests.runs.test_save_page import content
 
+pytestmark = pytest.mark.slow
+
 SETTING = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.IID(clients=10), rounds=2)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "changes, is_about_privacy",
     [
@@ -77,7 +78,6 @@ class Edited(Net):
         return sum(weights.numel() for weights in self.parameters())
 
 
-@pytest.mark.slow
 def test_an_edited_class_predicts_and_exports_with_a_warning_but_does_not_resume(tmp_path):
     x = torch.rand(20, 2)
     expected = fl.run(SETTING.changed(net=Net()), tmp_path / "run", progress=False).predict(x)
@@ -109,7 +109,6 @@ def test_a_hook_cannot_assign_a_weight_that_would_have_no_effect(tmp_path):
         fl.run(SETTING.changed(method=Reweighting()), tmp_path / "run", progress=False, workers=1)
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_sweeps_text_gives_warnings_and_facts_only_for_the_runs_that_have_them(tmp_path):
     e = SETTING.changed(partition=fl.Dirichlet(), local=fl.SGD().private(delta=0.2))
@@ -121,7 +120,6 @@ def test_a_sweeps_text_gives_warnings_and_facts_only_for_the_runs_that_have_them
     assert "seed 0, each client had" in paragraph
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_sweeps_text_names_the_seed_of_an_epsilon_that_depends_on_it(tmp_path):
     e = SETTING.changed(partition=fl.Dirichlet(), local=fl.PrivateSGD(noise_multiplier=2.0, batch=16))
@@ -133,7 +131,6 @@ def test_a_sweeps_text_names_the_seed_of_an_epsilon_that_depends_on_it(tmp_path)
     assert e.local.phrase() in paragraph and fl.Proximal().phrase() in table and "learning rate" not in table
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_reports_of_a_nearly_constant_model_name_its_samples_and_the_real_cause(tmp_path):
     generator = torch.Generator().manual_seed(0)

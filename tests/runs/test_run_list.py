@@ -19,6 +19,8 @@ from fedlab_widgets.runs.store.about import BY, About
 from fedlab_widgets.runs.store.run_folder import RunFolder
 from fedlab_widgets.runs.store.run_list import End, find, list_runs, titles
 
+pytestmark = pytest.mark.slow
+
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10))
 
 

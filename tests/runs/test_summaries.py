@@ -12,6 +12,8 @@ from fedlab_widgets.core.language import speaking
 from fedlab_widgets.runs.report.headline_metric import headline_of
 from fedlab_widgets.runs.report.summaries import Summary, convergence_summary, disparity_summary
 
+pytestmark = pytest.mark.slow
+
 ADULT, DIGITS = fl.Experiment(), fl.Experiment(task=fl.Digits(), partition=fl.IID())
 
 
@@ -100,7 +102,6 @@ def test_iid_clients_are_said_to_differ_at_most_at_the_stated_rate(clients, samp
     assert findings <= 0.05 * runs
 
 
-@pytest.mark.slow
 def test_a_client_that_is_truly_worse_is_found_among_fifty():
     rng = np.random.default_rng(7)
     found = [by_client(*((k, 12) for k in (*rng.binomial(12, 0.8, 49), rng.binomial(12, 0.2)))) for _ in range(200)]
@@ -125,7 +126,6 @@ def test_personalised_accuracy_leads_and_the_test_set_is_labelled():
     assert found[:3] == ("Personalised accuracy", "98.0%", "Accuracy on the global test set 46.6%")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("missing", [None, math.nan, math.inf])
 def test_a_metric_that_is_not_recorded_is_passed_over(missing):
     found = summaries(selected((1, 10), (3, 10)), e=fl.recipe("backdoor"), attack_success=missing)[0]

@@ -4,6 +4,8 @@ import pytest
 
 import fedlab_widgets as fl
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.filterwarnings("error::UserWarning")
 def test_notes_are_kept_and_not_raised(tmp_path):

@@ -7,6 +7,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.sweep.sweep_grid import table_html
 
+pytestmark = pytest.mark.slow
+
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=2), rounds=2)
 GOOD = {("0.3",), ("0.33",)}
 
@@ -27,7 +29,6 @@ def only(sweep, query):
     return replace(sweep, data=sweep.data.query(query))
 
 
-@pytest.mark.slow
 def test_bold_cells_are_those_that_difference_does_not_find_worse(rates):
     for sweep in (rates, only(rates, "seed == 0"), fl.open_sweep(rates.path)):
         assert sweep.summary().winners == GOOD
@@ -40,21 +41,18 @@ def test_bold_cells_are_those_that_difference_does_not_find_worse(rates):
                 assert (names in table.winners) == (verdict != "worse")
 
 
-@pytest.mark.slow
 def test_variance_does_not_make_a_cell_bold_below_one_that_is_worse(rates):
     scores = {0.33: [0.96, 0.97, 0.96], 0.3: [0.85, 0.86, 0.86], 1e-5: [0.6, 0.95, 0.8]}
     own = [1 - scores[float(rate)][seed] for rate, seed in zip(rates.data["local.lr"], rates.data.seed, strict=True)]
     assert replace(rates, data=rates.data.assign(own_loss=own)).summary("own_loss").winners == {("0.33",)}
 
 
-@pytest.mark.slow
 def test_nothing_is_bold_if_nothing_is_separated(rates):
     table = only(rates, "accuracy > 0.5").summary()
     assert len({cell.mean for cell in table.results.values()}) == 2
     assert table.rankings == rates.summary("upload_mb").rankings == [(set(), "")]
 
 
-@pytest.mark.slow
 def test_a_metric_of_the_sweep_alone_needs_seeds(rates):
     winners = rates.summary("own_loss").winners
     assert winners and winners <= GOOD
@@ -72,7 +70,6 @@ def test_a_table_outlives_its_runs(rates, tmp_path):
     assert "textbf" not in replace(rates, path=tmp_path).to_latex()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("axes", [("method", "rule"), ("rule", "method"), ("method", "rule", "third")])
 def test_methods_are_ranked_within_a_setting_wherever_their_axis_is(rates, axes):
     data = rates.data.rename(columns={"local.lr": "method"})
@@ -82,7 +79,6 @@ def test_methods_are_ranked_within_a_setting_wherever_their_axis_is(rates, axes)
     assert winners == {(method, rule) for (method,) in GOOD for rule in "abc"}
 
 
-@pytest.mark.slow
 def test_other_test_data_and_other_clients_get_no_verdict(tmp_path):
     tasks = swept(tmp_path / "tasks", {"task": [fl.Digits(), fl.TwoGaussians()]})
     clients = swept(tmp_path / "clients", {"partition.clients": [2, 30]})
@@ -92,7 +88,6 @@ def test_other_test_data_and_other_clients_get_no_verdict(tmp_path):
         assert not table.winners and ranking.obstacle and ranking.obstacle in table_html(table)
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:constant has its own weight decay")
 def test_a_constant_model_is_marked_and_does_not_win_by_its_gap(tmp_path):
     methods = {

@@ -13,6 +13,8 @@ from fedlab_widgets.core.events import Evaluated, Shown
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
 
+pytestmark = pytest.mark.slow
+
 
 def test_the_commonest_label_wins_and_the_likelier_of_two():
     surely, hardly = [0.0, 9.0, 0.0], [0.1, 0.0, 0.0]

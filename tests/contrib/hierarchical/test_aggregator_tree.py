@@ -8,6 +8,8 @@ from fedlab_widgets.contracts.toy import plan_of, run
 from fedlab_widgets.contrib.hierarchical.leaf_spine import loads
 from fedlab_widgets.core.types import Memory
 
+pytestmark = pytest.mark.slow
+
 KEY = torch.tensor(1)
 GB = 1e9
 # Sums of 1 GB: an aggregator adds one in a second, and a link of 8 gigabits a second carries one in a second.
@@ -50,7 +52,6 @@ def test_a_tree_on_paper():
     assert ends(tree, [0] * 6, [2, 0])[0] == 14   # 10 + 2 + 1 + 1, long after all else
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("encode", ["update", "secure_sum"])
 def test_the_model_is_that_of_one_server(some, encode):
     e = some(partition=fl.IID(clients=20), schedule=fl.Lockstep(dropout=0.2), aggregate=fl.Mean(weights="uniform"),
@@ -75,7 +76,6 @@ def test_sixty_clients_take_half_the_time_and_few_bytes_between_nodes():
         assert 0 < between <= (e.network.nodes - 1) / 60 * to_one_server
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("spines", [1, 2, 3, 7, 16, 64])
 def test_splitting_few_flows_is_as_good_as_spraying_all(spines):
     for flows in range(65):
@@ -83,7 +83,6 @@ def test_splitting_few_flows_is_as_good_as_spraying_all(spines):
         assert split.sum() == pytest.approx(flows, abs=1e-12) and (split.max() - spray.max()).abs() < 1e-12
 
 
-@pytest.mark.slow
 def test_aggregators_of_the_last_round_are_still_warm(some):
     e = some(network=fl.AggregatorTree(nodes=3, capacity=8, fan_in=2, cold=50.0), partition=fl.IID(clients=24),
              schedule=fl.Lockstep(sampler=fl.Poisson(q=0.6)), rounds=8)

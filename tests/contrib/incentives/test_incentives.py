@@ -12,6 +12,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.contrib.incentives import optimal_contract as module
 from fedlab_widgets.contrib.incentives import paid_labels
 
+pytestmark = pytest.mark.slow
+
 optimal_contract = fl.optimal_contract
 UNTUNED = (101, 102, 103)
 
@@ -95,7 +97,6 @@ def test_only_public_names_are_used(source):
         *fl.__all__}
 
 
-@pytest.mark.slow
 def test_with_known_skills_each_client_has_the_optimal_contract():
     run = history(rounds=1, explore=0)
     local = run.experiment.local
@@ -105,7 +106,6 @@ def test_with_known_skills_each_client_has_the_optimal_contract():
     assert run.clients.trips.tolist() == [1, 1, 1, 1, 0, 0]
 
 
-@pytest.mark.slow
 def test_the_server_explores_commits_and_resumes():
     whole = history()
     assert whole.clients.trips.tolist() == [5, 5, 5, 5, 3, 3]
@@ -114,13 +114,11 @@ def test_the_server_explores_commits_and_resumes():
     assert history(rounds=2).resume(rounds=5, progress=False).history[columns].equals(whole.history[columns])
 
 
-@pytest.mark.slow
 def test_the_model_learns_only_if_the_bonus_covers_the_effort():
     low, enough = (history(rounds=2, skill=(0.8,), cost=(0.07,), bonus=bonus).history for bonus in (0.099, 0.1))
     assert low.accuracy.iloc[-1] < 0.3 and enough.accuracy.iloc[-1] > 0.7
 
 
-@pytest.mark.slow
 def test_perfect_labellers_train_like_sgd_on_a_users_model():
     e = fl.Experiment(task=fl.HeartDisease(), net=torch.nn.Sequential(torch.nn.Linear(14, 2), torch.nn.Dropout(0.1)),
                       attack=fl.LabelFlip(liars=[1]), rounds=2)

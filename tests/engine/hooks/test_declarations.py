@@ -8,6 +8,8 @@ from torch.nn.utils import parameters_to_vector
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded
 
+pytestmark = pytest.mark.slow
+
 BASE = {"task": fl.Digits(), "partition": fl.IID(clients=4), "net": fl.Logistic(), "local": fl.SGD(steps=1),
         "rounds": 2, "evaluate": fl.Evaluation(readings=(fl.Accuracy(),))}
 P = fl.Point
@@ -70,7 +72,6 @@ PLACES = {   # a built-in class, and the fields of an experiment that holds a su
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("place", PLACES)
 def test_stages_run_once_with_their_state_and_messages_in_every_slot(place):
     base, fields = PLACES[place]
@@ -79,7 +80,6 @@ def test_stages_run_once_with_their_state_and_messages_in_every_slot(place):
 
 
 @pytest.mark.filterwarnings("ignore:the outer variable calls")
-@pytest.mark.slow
 def test_stages_of_an_oracle_run():
     calls = []
     oracle = subclass(fl.GRR, stages=lambda self, e: [fl.Stage(P.END, lambda _, ctx: calls.append(ctx.round))])
@@ -136,7 +136,6 @@ def halfway(updates, **more):
     return fl.AggregationResult(updates.mean(0), rows=(updates + updates.mean(0)) / 2, **more)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("wrap", [lambda rule: rule, lambda rule: fl.NormClipping(bound=1e6, then=rule)])
 def test_each_client_gets_its_own_result_and_pays_for_it(wrap, tmp_path):
     def weights(name, **fields):
@@ -189,7 +188,6 @@ OFF = {
     "exclusion": {"aggregate": fl.Reputation(patience=0, beta=0.9), "attack": fl.SignFlip(liars=(0,)), "rounds": 3}}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("case", [*EXACT, *OFF])
 def test_a_forecast_is_marked_unless_the_run_equals_it(case):
     e = experiment(**(EXACT | OFF)[case])

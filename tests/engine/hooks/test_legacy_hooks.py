@@ -12,6 +12,8 @@ from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.runs.preparation import ready
 
+pytestmark = pytest.mark.slow
+
 BASE = {"task": fl.Digits(), "partition": fl.IID(clients=6), "net": fl.MLP(hidden=(4,)), "local": fl.SGD(steps=2),
         "network": fl.AccessLines(), "rounds": 3}
 UNIFORM, DP = fl.Mean(weights="uniform"), fl.Mean(weights="uniform", denominator="expected")
@@ -69,7 +71,6 @@ CASES = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("slot, part, fields", CASES.values(), ids=CASES)
 def test_older_hooks_give_the_results_of_the_stages(slot, part, fields):
     old = older(part, getattr(fl, slot.capitalize()))

@@ -13,6 +13,8 @@ from fedlab_widgets.engine.plan import begin
 
 from .test_legacy_hooks import DP, UNIFORM, outcome
 
+pytestmark = pytest.mark.slow
+
 EXPECTED = fl.Mean(denominator="expected")
 PRIVATE = {"privatise": fl.Gaussian(noise_multiplier=1.0), "aggregate": DP}
 
@@ -304,7 +306,6 @@ def results(fields):
     return model, used, rounds, sum(sizes.values()), exact, plan.ledger and plan.ledger.epsilon(3)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("older, ours, fields", CASES.values(), ids=CASES)
 def test_an_override_of_a_retired_hook_gives_the_same_bits(older, ours, fields):
     assert results(fields | older) == results(fields | ours)
@@ -347,7 +348,6 @@ def test_built_in_parts_still_have_the_flags_that_their_hooks_imply():
     assert not (fl.ParityPenalty.sends or fl.QFFL.weighs_rows or fl.SignFlip.poisons or fl.SharpnessAware.sees_rows)
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("error:Field name")
 @pytest.mark.parametrize("name, value", [("correct", True), ("correct", ("a", "b")), ("batch", "all"),
                                          ("batch_size", 4)])

@@ -17,6 +17,8 @@ from ...cells import run_cell
 from ...gpu.test_agreement import repeat_on_gpu
 from ...parts.method.test_method import CENTRAL, experiment, net
 
+pytestmark = pytest.mark.slow
+
 # No argument is at its default.
 METHODS = [fl.FedAvg(), fl.FedProx(mu=0.5), fl.Scaffold(), fl.FedNova(), fl.FedDyn(alpha=0.3),
            fl.FedAvgM(lr=0.8, beta=0.6, nesterov=True), fl.FedAdam(lr=0.05, beta1=0.7, beta2=0.8, tau=0.01),
@@ -65,7 +67,6 @@ def test_every_plain_version_is_compared_and_shown_by_help():
         assert fl.source(cls).startswith(version.text)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("setting", ["sampling and momentum",
                                      pytest.param("BatchNorm and stragglers", marks=pytest.mark.release)])
 @pytest.mark.parametrize("method", METHODS, ids=name_of)
@@ -78,7 +79,6 @@ def test_a_plain_version_equals_the_built_in(train, method, setting):
     assert not [event.text for event in ours.events if isinstance(event, Warned)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("method", [
     fl.Scaffold(), *(pytest.param(method, marks=pytest.mark.release) for method in METHODS if method != fl.Scaffold())],
     ids=name_of)
@@ -86,7 +86,6 @@ def test_a_plain_version_gives_the_same_result_on_a_gpu(train, method, tmp_path)
     repeat_on_gpu(train(plain(method)), tmp_path)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("parts", "setting"), [
     ({}, {"local": fl.SGD(batch=8, steps=2).private(noise_multiplier=1)}),
     ({"correct": fl.Proximal(mu=0.5)}, {}), ({}, CENTRAL)], ids=["DP-SGD", "correction", "central DP"])
@@ -97,7 +96,6 @@ def test_the_two_classes_of_fedavg_combine_with_other_parts(train, parts, settin
     torch.testing.assert_close(weights(ours), weights(train(fl.FedAvg(**parts), **setting)), rtol=0, atol=1e-9)
 
 
-@pytest.mark.slow
 def test_dittos_personal_models_are_equal_where_batches_are_not_drawn(train):
     method, local = fl.Ditto(mu=0.5), fl.SGD(batch=None, epochs=2, momentum=0.5)
     ours, built_in = train(plain(method), local=local), train(method, local=local)
@@ -106,7 +104,6 @@ def test_dittos_personal_models_are_equal_where_batches_are_not_drawn(train):
     assert not weights(ours, 0).allclose(weights(ours))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("method", [
     fl.FedProx(mu=0.5, aggregate=fl.Krum(f=1), encode=fl.TopK(feedback=False)),
     fl.FedYogi(lr=0.05, aggregate=fl.Median()),
@@ -115,7 +112,6 @@ def test_a_combination_keeps_all_its_parts(train, method):
     torch.testing.assert_close(weights(train(plain(method))), weights(train(method)), rtol=0, atol=1e-9)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mechanism", [fl.Gaussian(clip=0.2, epsilon=2, delta=1e-3),
                                        fl.Gaussian(clip=0.1, noise_multiplier=3, delta=None)])
 def test_dp_fedavg_equals_the_built_in_given_the_same_normal_draws(train, mechanism):
@@ -127,7 +123,6 @@ def test_dp_fedavg_equals_the_built_in_given_the_same_normal_draws(train, mechan
     assert ours.history.epsilon.tolist() == pytest.approx(built_in.history.epsilon.tolist())
 
 
-@pytest.mark.slow
 def test_dp_fedavg_draws_fresh_noise_in_every_round(train):
     privatise = run_cell(fl.source(fl.Gaussian(clip=0.5, noise_multiplier=60))).privatise
     run = train(fl.FedAvg(), privatise=privatise, aggregate=CENTRAL["aggregate"], rounds=4)
@@ -143,7 +138,6 @@ def test_a_privacy_mechanism_is_never_passed_off_as_the_method():
     assert plain(recipe.changed(method=fl.FedProx(mu=0.5))).mu == 0.5
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("method", [fl.Reweigh(), fl.FedAvg(fairness=[fl.Reweigh(), fl.FairWeights()])], ids=name_of)
 def test_reweighing_equals_the_built_in(train, method):
     x = torch.randn(200, 64, generator=torch.Generator().manual_seed(0))
@@ -156,7 +150,6 @@ def test_reweighing_equals_the_built_in(train, method):
         assert ours.history[column].tolist() == built_in.history[column].tolist()
 
 
-@pytest.mark.slow
 def test_an_edit_changes_the_training(train):
     without_correction = fl.source(fl.Scaffold()).replace("correction = c - c_i", "correction = 0 * c")
     edited, fedavg = weights(train(run_cell(without_correction).method)), weights(train(fl.FedAvg()))
@@ -164,7 +157,6 @@ def test_an_edit_changes_the_training(train):
     assert not weights(train(fl.Scaffold())).allclose(fedavg, atol=1e-4)
 
 
-@pytest.mark.slow
 def test_every_written_method_is_copied_under_another_name():
     before = fl.catalogue("local")
     for cls in WRITTEN:
@@ -174,7 +166,6 @@ def test_every_written_method_is_copied_under_another_name():
     assert before.items() <= fl.catalogue("local").items()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("cls", [
     fl.PowerOfChoice,
     *(pytest.param(cls, marks=pytest.mark.release) for cls in WRITTEN if cls is not fl.PowerOfChoice)],

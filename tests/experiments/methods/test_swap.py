@@ -16,6 +16,8 @@ from fedlab_widgets.experiments.methods.recipes import recipe_changes
 from fedlab_widgets.experiments.methods.swap import separate
 from fedlab_widgets.experiments.recipes import BOOK
 
+pytestmark = pytest.mark.slow
+
 BASE = fl.Experiment(name="trial", task=fl.Digits(), partition=fl.Dirichlet(clients=20), rounds=10)
 BOUNDED = fl.Mean(weights="uniform", denominator="expected")
 SETTINGS = {
@@ -58,7 +60,6 @@ def refusal(make):
     return caught.value.problems
 
 
-@pytest.mark.slow
 def test_every_recipe_is_its_method_on_its_setting():
     for name, entry in BOOK.items():
         e = entry.experiment
@@ -73,7 +74,6 @@ def test_a_named_method_is_its_recipes(cls):
     assert cls in (fl.LocalOnly, fl.Centralised) or re.search(r"Source: .*\d{4}", cls.__doc__, re.S)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("cls", NAMED)
 def test_every_argument_reaches_a_part_and_is_read_back(cls):
     for name in cls.model_fields.keys() - fl.Algorithm.model_fields.keys():
@@ -86,7 +86,6 @@ def test_every_argument_reaches_a_part_and_is_read_back(cls):
         assert found.changed(**{f"method.{name}": value}).method == cls()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("title, stride", [
     ("DP-SGD", 6), ("central DP", 6), ("secure aggregation", 6),
     *(pytest.param(title, 1, marks=pytest.mark.release) for title in SETTINGS)])
@@ -105,7 +104,6 @@ def test_no_recipes_method_changes_a_setting_in_silence(title, stride):
     assert always_fitting <= fitted and len(fitted) > 50 // stride
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("stride", [4, pytest.param(1, marks=pytest.mark.release)])
 def test_the_order_of_swaps_does_not_matter(stride):
     @fl.part
@@ -122,7 +120,6 @@ def test_the_order_of_swaps_does_not_matter(stride):
         assert first.changed(method=method) == second
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("method, name", [
     (fl.FedProx(mu=1), "fedprox"), (fl.FedLC(tau=2), "fedlc"), (Ours(), "Ours"), ("Multi-Krum", "multi-krum"),
     (fl.Ditto(aggregate="median"), "Ditto Median")])
@@ -131,7 +128,6 @@ def test_a_default_name_follows_the_method_and_a_chosen_one_stays(method, name):
     assert fl.Experiment(name="fedavg", method=method).name == "fedavg" and BASE.changed(method=method).name == "trial"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("setting, method, path", [
     ({"local.clip": 1.0}, train, "local.clip"), ({"local.steps": 3}, train, "local.steps"),
     ({"local": fl.Adam()}, train, "local"), ({"local": fl.PrivateSGD()}, train, "local"),
@@ -209,7 +205,6 @@ def test_invalid_arguments_are_refused_by_name(refused):
     refused(lambda: BASE.changed(**{"method.mu": 1}), "mu")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("method", [fl.FedProx(mu=0.3), fl.FedPer(aggregate=fl.Median()), fl.FedNTD(), Ours(mu=2)])
 @pytest.mark.parametrize("title", ["defaults", "Adam", "clipping and sampling"])
 def test_exported_code_names_the_method(method, title):

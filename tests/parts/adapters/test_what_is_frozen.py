@@ -170,6 +170,7 @@ def test_only_weights_that_cannot_be_loaded_by_name_are_stored(tmp_path):
         run.model(net=other)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "base"),
     [

@@ -18,6 +18,8 @@ from fedlab_widgets.parts import attack as a
 from fedlab_widgets.parts.attack.alie import quantile
 from fedlab_widgets.studies.attack_success import AttackSuccess, attack_success
 
+pytestmark = pytest.mark.slow
+
 HONEST = [[1, 2, 3], [2, 1, 4], [3, 3, 3], [2, 2, 2], [1, 3, 4]]   # mean 1.8, 2.2, 3.2; each column's variance 2.8 / 4
 KEYS = keys(1, "lie", 1, torch.arange(40))
 
@@ -158,7 +160,6 @@ def test_a_free_rider_sends_nothing_or_a_row_of_some_length():
     assert busy.norm(dim=1).tolist() == pytest.approx([0.3, 0.3]) and not torch.equal(busy[0], busy[1])
 
 
-@pytest.mark.slow
 def test_a_round_with_colluders(line):
     # Updates 0.05 and 0.2 (see conftest); client 1 lies. -2 * 0.05 = -0.1: mean -0.025. ALIE and Mimic have one honest
     # row to go by, and send 0.05: mean 0.05. A free rider sends 0: mean 0.025.
@@ -227,7 +228,6 @@ def digits(tmp_path_factory):
     return fl.run(e, out=tmp_path_factory.mktemp("backdoor") / "run", progress=False)
 
 
-@pytest.mark.slow
 def test_the_attack_success_rate_is_of_the_recorded_model(digits):
     told = attack_success(digits)
     data = digits.experiment.task.load()
@@ -253,7 +253,6 @@ def test_the_interval_by_hand():
 
 # --- bad input ------------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
 @pytest.mark.parametrize("part, said", [
     (a.ALIE(liars=1.0), "all 2 clients are malicious; reduce attack.malicious"),
     (a.MinSum(liars=(0, 1)), "min_sum needs honest updates"),

@@ -16,6 +16,8 @@ from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.network.shared_line import in_turn, waiting
 from fedlab_widgets.parts.schedule.virtual_clock import durations
 
+pytestmark = pytest.mark.slow
+
 BYTE = 8e-6   # megabits
 ROWS = tuple((1.0, i % 2, i) for i in range(2))   # two clients with a row each: a model of one weight, 8 bytes
 
@@ -105,7 +107,6 @@ def test_clients_come_as_often_as_if_their_queue_were_played_through():
     torch.testing.assert_close(reckoned, torch.tensor(count).double(), rtol=0.05, atol=0)
 
 
-@pytest.mark.slow
 def test_a_round_in_step_waits_for_the_slowest_way_there_and_back(line, lines, half):
     # Down 8 bytes at 8 and 4 a second: 1 and 2 s. A step: 1 s. Up 8 bytes at 8 and 2 a second: 1 and 4 s.
     network = lines((8.0, 2.0), (8.0, 4.0))
@@ -115,7 +116,6 @@ def test_a_round_in_step_waits_for_the_slowest_way_there_and_back(line, lines, h
     assert [(e.time, e.simulated) for e in rounds(line(ROWS, network=late), 1)] == [(8, 8)]
 
 
-@pytest.mark.slow
 def test_fewer_bytes_help_only_while_the_line_is_what_waits(line, lines, half):
     def took(step):
         network = lines((8.0, 2.0), (1e9, 1e9), step=step)
@@ -226,7 +226,6 @@ def seconds(plan):
     return [event.simulated for event in rounds(plan, 3)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("latency, overlap, later", [(2, 0, 14), (2, 1, 13), (2, 3, 11), (2, 4, 10), (2, 9, 10),
                                                      (20, 9, 41)])
 def test_overlapped_steps_hide_the_round_trip_from_the_second_round_on(latency, overlap, later):
@@ -244,7 +243,6 @@ def test_a_run_that_began_without_overlapped_time_resumes_without_it():
     assert seconds(replace(plan, world=replace(plan.world, revision=2))) == pytest.approx([14] * 3)
 
 
-@pytest.mark.slow
 def test_a_resumed_run_keeps_its_head_start(tmp_path, stopped):
     run = fl.open_run(stopped(streaming(2, 3), tmp_path / "run", 2)).resume(progress=False)
     assert run.history.simulated.tolist() == pytest.approx([14, 11, 11, 11])

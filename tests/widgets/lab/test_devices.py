@@ -22,6 +22,8 @@ from fedlab_widgets.widgets.state.lab_state import LabState
 from fedlab_widgets.widgets.state.run_options import RunOptions
 from fedlab_widgets.widgets.state.settings.settings import Settings
 
+pytestmark = pytest.mark.slow
+
 MANY = "a Ray cluster"
 
 
@@ -129,7 +131,6 @@ def test_the_address_is_asked_for_with_the_cluster_only(bar):
         assert bar.cluster.layout.display == ("" if device == "cluster" else "none")
 
 
-@pytest.mark.slow
 def test_what_is_wrong_with_an_address_is_said_beneath_it(bar):
     bar.devices.value = "cluster"
     with socket.socket() as unanswered:

@@ -9,6 +9,8 @@ from fedlab_widgets.widgets.lab.lab import Lab
 from fedlab_widgets.widgets.lab.server_view import DEFENCES, ServerView
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
 
+pytestmark = pytest.mark.slow
+
 START = next(quick.experiment for quick in STARTS if quick.experiment.probe)
 
 
@@ -42,7 +44,6 @@ def test_pictures_stand_beside_each_other_with_how_alike_they_are(panel):
     assert [tick.value for tick in panel.ticks] == [False] * 4
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("number", range(len(DEFENCES)), ids=[d.name for d in DEFENCES])
 def test_a_tick_starts_a_run_with_the_defence_and_takes_it_back(panel, number):
     heard(panel, panel.experiment)
@@ -55,7 +56,6 @@ def test_a_tick_starts_a_run_with_the_defence_and_takes_it_back(panel, number):
     assert panel.started == START.changed(rounds=2)
 
 
-@pytest.mark.slow
 def test_rows_of_a_table_are_told_in_words(panel):
     shown = heard(panel, panel.experiment.changed(task="adult", partition=fl.IID(clients=3)))
     assert "occupation: " in shown and "reconstruction" in shown
