@@ -14,6 +14,7 @@ from ..engine.plan import Plan
 from ..readers.tables.declared_schema import SiteTable
 from ..runs.export.final_model import FinalModel
 from ..runs.export.save_model import privacy_facts, write_model
+from ..runs.export.undeclared import refuse_undeclared
 from ..runs.privacy.privacy_guarantees import privacy_guarantees
 from .messages import experiment_id, task_of
 
@@ -27,6 +28,7 @@ def export(plan: Plan, state: State, table: SiteTable, folder: Path) -> None:
         partial(task.prediction, data=data), table.stored(task.scales), None if offsets is None else offsets[0].clone(),
         f"personalised model of {task.clients[int(plan.panel)]}" if e.own_models else "global model", state.round,
         runs_user_code(e.net))
+    refuse_undeclared(model, e)
     facts: dict[str, Any] = {"experiment": experiment_id(e)}
     if positives := positive_classes(task, data):
         facts["positive_class"] = positives

@@ -11,7 +11,6 @@ from typing import Any
 
 from ...compat import earlier_tables
 from ...core.spec.keywords import keyword_hints
-from ...core.spec.spec_text import non_default_fields
 from ...readers import splits
 from ...readers.report import REPORTS, warn_user
 from ...readers.samples.splitting import Splitting
@@ -21,6 +20,7 @@ from ...readers.tables.read_table import load_table
 from ...readers.tables.table import Table
 from .arrays import Arrays, earlier_read_as, put_schema, schema_of
 from .declared_frame import declared_task
+from .declaring import remember_table, schema_call
 from .frame_plan import SPLIT_BY, plan
 from .frame_samples import frame_task
 from .objective import Options
@@ -275,7 +275,10 @@ def from_table(
         undivided: Reads the source as version 0.5 did, which took splits for clients.
     """
     if choices.get("schema") is not None:
-        return made_by(declared_task(load, choices, name, keep_rows), "fl.from_frame(frame, ", choices, name)
+        task = declared_task(load, choices, name, keep_rows)
+        if task.undeclared_scales:
+            remember_table(task, load, choices)
+        return made_by(task, "fl.from_frame(frame, ", choices, name)
     choices = {key: value for key, value in choices.items() if key != "schema"}
     planning = _planning(choices)  # refuses unknown arguments before a large file is read
     planned = plan(load(), **planning)
@@ -284,6 +287,7 @@ def from_table(
     lost = len(planned.report.clients) > len(task.clients) > 0  # to a test set by time or by ID
     REPORTS[task.sha256] = replace(planned.report, clients=task.clients) if lost else planned.report
     put_schema(task, schema)
+    remember_table(task, load, choices)
 
     def read_as(read: Callable[[], Table], by_mean: bool = True) -> str:
         test = splits.TEST_SHARE if choices.get("test") is None else choices["test"]  # no column defined the split
@@ -370,6 +374,6 @@ def made_by(task: Arrays, start: str, choices: dict, name: str) -> Arrays:
         k: k if k in objects and not _is_literal(v) else repr(v) for k, v in {**choices, "name": name}.items()
     }  # objects appear as variables
     if (schema := choices.get("schema")) is not None:
-        written["schema"] = f"fl.Schema({', '.join(f'{key}={value!r}' for key, value in non_default_fields(schema))})"
+        written["schema"] = schema_call(schema)
     given = [f"{k}={text}" for k, text in written.items() if k not in usual or text != repr(usual[k])]
     return task.model_copy(update={"made_by": f"{start}{', '.join(given)})"})

@@ -35,6 +35,7 @@ class DeclaredColumns:
     def __init__(self, frame: pd.DataFrame, schema: Schema, stored: table_schema.Schema) -> None:
         """`stored` is the form of the schema that `table_schema` applies."""
         self._frame, self._schema, self._stored = frame, schema, stored
+        self._learnt = {column["name"]: column for column in stored["columns"]}
         self.places = table_schema.find_columns(frame.columns, schema.columns)
         spare = [name for i, name in enumerate(frame.columns) if i not in self.places.values()]
         fix = f"add it, or rename one of {spare!r:.200}" if spare else "add it"
@@ -44,7 +45,7 @@ class DeclaredColumns:
         self.y = self._column(schema.outcome, schema.labels)
         self.group = self._column(schema.sensitive, schema.groups) if schema.sensitive else np.zeros(len(frame))
         self.features = {name: self._column(name, ()) for name, _ in schema.numbers}
-        self.features |= {name: self._column(name, values) for name, values in schema.categories}
+        self.features |= {name: self._column(name, values, is_feature=True) for name, values in schema.categories}
 
     @property
     def values(self) -> np.ndarray:
@@ -69,7 +70,9 @@ class DeclaredColumns:
 
     def far_from_scale(self) -> dict[str, str]:
         """A sentence for each column that is far from its declared scale."""
-        scales = dict(self._schema.numbers) | {self._schema.outcome: self._schema.outcome_scale}
+        scales: dict[str, tuple[float, float] | None] = {self._schema.outcome: self._schema.outcome_scale}
+        for name, is_declared in self._schema.numbers:  # the stored form has dates as days
+            scales[name] = is_declared and (self._learnt[name]["mean"], self._learnt[name]["deviation"])
         sentences = {}
         for name, values in self.numbers.items():
             if (scale := scales[name]) and (own := moments_of(values)):
@@ -92,16 +95,18 @@ class DeclaredColumns:
         """A column as text, spelled as in `allowed` where it matches."""
         return table_schema.role(self._frame, {**self._stored, "roles": {"any": name}}, "any", allowed) or []
 
-    def _column(self, name: str, allowed: Sequence[str]) -> np.ndarray:
+    def _column(self, name: str, allowed: Sequence[str], is_feature: bool = False) -> np.ndarray:
         try:
             if name in self.places:
-                return self._codes(name, allowed) if allowed else self._numbers(name)
+                return self._codes(name, allowed, is_feature) if allowed else self._numbers(name)
         except BadInput as error:
             self.problems.append(str(error))
         return np.zeros(len(self._frame))
 
     def _numbers(self, name: str) -> np.ndarray:
         column = self._frame.iloc[:, self.places[name]]
+        if name in self._learnt and self._learnt[name]["sort"] == "date":
+            return table_schema.numbers(table_schema.converted(column, name, "date", self._stored), "date")
         try:
             return table_schema.numbers(table_schema.converted(column, name, "number", self._stored), "number")
         except BadInput:  # which names only the first
@@ -112,10 +117,13 @@ class DeclaredColumns:
                 f"column {name!r} contains {_located(words, cells)}; write a number, or leave the cell empty"
             ) from None
 
-    def _codes(self, name: str, allowed: Sequence[str]) -> np.ndarray:
+    def _codes(self, name: str, allowed: Sequence[str], is_feature: bool) -> np.ndarray:
         cells = self.cells(name, allowed)
         codes = {None: math.nan} | {value: i for i, value in enumerate(allowed)}
-        if unknown := [cell for cell in dict.fromkeys(cells) if cell not in codes]:
+        unknown = [cell for cell in dict.fromkeys(cells) if cell not in codes]
+        if is_feature and table_schema.OTHER in allowed:
+            codes |= dict.fromkeys(unknown, codes[table_schema.OTHER])
+        elif unknown:
             self.problems.append(f"column {name!r} contains {_located(unknown, cells)}; use only {[*allowed]!r:.200}")
         return np.array([codes.get(cell, 0) for cell in cells], dtype=float)
 

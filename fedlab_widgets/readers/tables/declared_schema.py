@@ -6,11 +6,13 @@ import hashlib
 import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import date
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import numpy as np
 from pydantic import (
+    AfterValidator,
     BeforeValidator,
     Field,
     PositiveFloat,
@@ -50,6 +52,8 @@ def _by_column(kind: Any, expected: str) -> BeforeValidator:
 
 Value = Annotated[str, BeforeValidator(spell)]
 Scale = tuple[float, PositiveFloat]   # mean and standard deviation
+Day = Annotated[str, AfterValidator(lambda text: date.fromisoformat(text).isoformat())]
+FeatureScale = tuple[Annotated[float | Day, Field(union_mode="left_to_right")], PositiveFloat]
 
 
 class Schema(Spec):
@@ -66,8 +70,10 @@ class Schema(Spec):
         labels: Its classes.
         outcome_scale: For regression, in place of `labels`: its approximate mean and standard deviation.
         numbers: The numeric features: `{"age": (55, 10)}` declares a mean and a standard deviation. With None in their
-            place, or a list of names, they are combined from each site's count, mean and variance.
-        categories: The categorical features and their values, such as `{"smoker": ["no", "yes"]}`.
+            place, or a list of names, they are combined from each site's count, mean and variance. Dates take a
+            day and a number of days, as in `{"admitted": ("2024-01-01", 200)}`.
+        categories: The categorical features and their values, such as `{"smoker": ["no", "yes"]}`. Any further value
+            is refused, unless you list "(other)", which then stands for all of them.
         sensitive: The column of the groups to compare. It is a feature only if `categories` lists it too.
         groups: Its values.
         favourable: The label that is good to get. By default, the second of two.
@@ -87,8 +93,8 @@ class Schema(Spec):
 
     outcome: str
     labels: tuple[Value, ...] = Field((), max_length=100)
-    numbers: Annotated[tuple[tuple[str, Scale | None], ...], _by_column(
-        Scale | None, "its mean and a positive standard deviation, as in {'age': (55, 10)}, or None")] = ()
+    numbers: Annotated[tuple[tuple[str, FeatureScale | None], ...], _by_column(
+        FeatureScale | None, "its mean and a positive standard deviation, as in {'age': (55, 10)}, or None")] = ()
     categories: Annotated[tuple[tuple[str, tuple[Value, ...]], ...], _by_column(
         Annotated[tuple[Value, ...], Field(min_length=1)], "its values, as in {'smoker': ['no', 'yes']}")] = ()
     sensitive: str | None = None
@@ -221,7 +227,9 @@ class Schema(Spec):
         pooled, columns = dict(zip(self.unscaled, scales, strict=False)), list[dict[str, Any]]()
         for name, scale in self.numbers:
             mean, deviation = scale or pooled.get(name, (0.0, 1.0))
-            columns.append({"name": name, "sort": "number", "features": [name], "held": [], "median": mean,
+            sort = "date" if isinstance(mean, str) else "number"
+            mean = float(np.datetime64(mean, "D").astype(int)) if isinstance(mean, str) else mean
+            columns.append({"name": name, "sort": sort, "features": [name], "held": [], "median": mean,
                             "mean": mean, "deviation": deviation})
         columns += [{"name": name, "sort": "text", "features": [f"{name}={value}" for value in values],
                      "held": [*values], "values": [*values]} for name, values in self.categories]

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
 Schema = Mapping[str, Any]
 GAP = "(missing)"   # the category of missing text
+OTHER = "(other)"   # in a declared schema, the category of all values that it does not list
 READ_AS_NAN = {"NA", "N/A", "n/a", "None", "null", "NULL"}   # by pandas.read_csv, although they may be categories
 
 
@@ -237,7 +238,8 @@ def _categories(column: pd.Series, learnt: Mapping[str, Any], loosely: bool) -> 
     codes, values = _distinct(column, learnt["name"])
     lost = [value for value in known if value in READ_AS_NAN and "layout" not in column.attrs]
     gap = GAP if GAP in known else "?" if "?" in known else lost[0] if len(lost) == 1 else None
-    found = [find(value) or (gap if _is_gap(value) else None) for value in values]
+    other = OTHER if loosely and OTHER in known else None
+    found = [find(value) or (gap if _is_gap(value) else other) for value in values]
     new = sorted(spell(v) for v, category in zip(values, found, strict=True) if category is None and not _is_gap(v))
     # Older schemas do not list the first of two categories.
     if len(new) > ("values" not in learnt and len(known) == 1):

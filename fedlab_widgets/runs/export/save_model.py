@@ -35,12 +35,14 @@ from .backbone import WholeModel, transformed_shape, write_backbone, write_image
 from .final_model import EMULATOR, FinalModel
 from .predict import Predictor, as_model_input
 from .save_language_model import write_pretrained, write_tokenizer
+from .undeclared import refuse_undeclared
 
 FIXED_BATCH = 16   # samples per batch, for a model that cannot be traced for any batch size
 
 
 def save_model(model: FinalModel, folder: Path, run: StoredRun) -> Path:
     """See `Run.save_model`."""
+    refuse_undeclared(model, run.experiment)
     about: dict[str, Any] = {}
     if positives := PrimaryMetric.of(run.events).positives:
         about["positive_class"] = dict(positives)

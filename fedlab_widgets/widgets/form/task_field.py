@@ -69,7 +69,9 @@ class TaskField(PartField):
     @property
     def uploads(self) -> list[tuple[bytes, str]]:
         """The content and name of each file of the experiment's data that came through the browser."""
-        return self.panel.uploads_in_use if self.host.experiment.task == self._from_file else []
+        task, read = self.host.experiment.task, self._from_file
+        is_same_table = read is not None and (task == read or task._has_schema and dict(task)["title"] == read.title)
+        return self.panel.uploads_in_use if is_same_table else []
 
     def apply_pending(self) -> None:
         """Put the data that are chosen here into the experiment. Raises BadInput if they are not ready."""

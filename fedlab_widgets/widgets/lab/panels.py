@@ -90,7 +90,7 @@ class Panels:
     def keep(self) -> Keep:
         from ..runs.take_home import Keep
 
-        page = Keep(self._shared_runs)
+        page = Keep(self._shared_runs, self._start_with)
         self._follow_run(page.show)
         return page
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from html import escape
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import ipywidgets as w
 
@@ -120,7 +120,8 @@ def paragraphs(text: str) -> str:
 class Keep(w.VBox):
     """The methods text of a run, and buttons that save its figures and its page; `show(run)` follows the lab."""
 
-    def __init__(self, shared: Callable[[], Selection | None] = lambda: None) -> None:
+    def __init__(self, shared: Callable[[], Selection | None] = lambda: None,
+                 start_with: Callable[[dict[str, Any]], None] = lambda _: None) -> None:
         self._shared = shared   # the runs that the lab can compare
         self.run: Run | None = None
         self._drawing = False
@@ -129,7 +130,7 @@ class Keep(w.VBox):
                                tooltip="Save as PDF, with the data as CSV, in the run's folder",
                                layout=w.Layout(width="auto", align_self="flex-start"))
         self.button.on_click(lambda _: self.status.work(self._work, "Drawing …"))
-        self.model, self.page = ModelExport(), page_button(self.save_page, self.status)
+        self.model, self.page = ModelExport(start_with), page_button(self.save_page, self.status)
         self.new_sample = NewSample()
         super().__init__([self.new_sample,
                           explained(w.HTML("<b>Methods text</b>"), METHODS, name="the methods text"), self.text,

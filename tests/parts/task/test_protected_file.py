@@ -103,16 +103,17 @@ def test_one_row_or_person_changes_the_whole_export_by_its_clipped_gradient_at_m
     assert 0 < (weights - other_weights).norm() <= 2 * LR * CLIP / (units - 1)
 
 
-def test_without_a_schema_the_export_changes_more_and_says_so(tmp_path):
-    def exported(table, name):
+def test_without_a_schema_one_row_changes_the_model_more_and_there_is_no_export(tmp_path):
+    def trained(table, name):
         task = fl.from_frame(table.drop(columns="patient"), "ill")
-        return export(fl.Experiment(task=task, net=fl.Logistic(), local=secret(), rounds=1), tmp_path / name)
+        e = fl.Experiment(task=task, net=fl.Logistic(), local=secret(), rounds=1)
+        return fl.run(e, tmp_path / name, progress=False)
 
-    (weights, rest), (other_weights, other_rest) = exported(TABLE, "whole"), exported(TABLE[1:], "fewer")
-    assert rest != other_rest and (weights - other_weights).norm() > 2 * LR * CLIP / (0.64 * N)
-    privacy = json.loads(rest[0]["model.json"])["privacy"]
-    assert privacy["caveats"] == [UNPROTECTED_FILE] and "schema=" in privacy["statement"]
-    assert any("schema=" in text for text in fl.open_run(tmp_path / "whole" / "run").privacy_report().warnings)
+    whole, fewer = trained(TABLE, "whole"), trained(TABLE[1:], "fewer")
+    assert (whole.tensor("model") - fewer.tensor("model")).norm() > 2 * LR * CLIP / (0.64 * N)
+    with pytest.raises(fl.BadInput, match="schema="):
+        whole.save_model(tmp_path / "export")
+    assert any("schema=" in text for text in fl.open_run(whole.path).privacy_report().warnings)
 
 
 @pytest.fixture(scope="module")
