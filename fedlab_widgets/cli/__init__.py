@@ -427,7 +427,7 @@ def read(what: str, sets: list[str], rounds: str | None, roles: dict[str, str] |
     from ..experiments.experiment import Experiment
     from ..experiments.recipes import BOOK, recipe
     from ..readers.tables.unpack_table import ENDINGS
-    from ..runs.store.run_folder import DATA, SPEC, RunFolder
+    from ..runs.store.run_folder import EVENTS, SPEC, RunFolder
 
     known = what in BOOK   # before files: a run folder may be called like its recipe
     if not known and what and Path(what).is_dir():
@@ -439,7 +439,7 @@ def read(what: str, sets: list[str], rounds: str | None, roles: dict[str, str] |
         option = next(iter(roles))
         raise BadInput(f"--{option} names {'the task' if option == 'kind' else 'a column'} of a table, but {what!r} is "
                        "not a table; pass a CSV file")
-    elif Path(what).name == SPEC and Path(what).with_name(DATA).is_file():   # with the rows that its run kept
+    elif Path(what).name == SPEC and Path(what).with_name(EVENTS).is_file():   # its run can find the samples
         experiment = RunFolder.open(Path(what).parent).experiment()
     elif not known and (what.endswith(".json") or Path(what).is_file()):
         try:

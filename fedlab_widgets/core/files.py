@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import filecmp
 import os
 import sys
 import time
 from collections.abc import Callable, Iterable
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO, TypeVar
 
@@ -27,11 +26,11 @@ def patiently(action: Callable[[], T], seconds: float | None = None) -> T:
             time.sleep(0.05)
 
 
-def write_whole(path: Path, content: Iterable[bytes | memoryview]) -> None:
+def write_whole(path: Path, content: Iterable[bytes | memoryview], mode: int = 0o666) -> None:
     """Create or replace a file atomically. A link is replaced, never written through. Raises OSError."""
     draft = path.with_name(f"{path.name}.part")
     try:
-        write_new(draft, content)
+        write_new(draft, content, mode)
         put_in_place(draft, path)
     except OSError:
         with suppress(OSError):
@@ -39,26 +38,13 @@ def write_whole(path: Path, content: Iterable[bytes | memoryview]) -> None:
         raise
 
 
-def write_new(path: Path, content: Iterable[bytes | memoryview]) -> None:
+def write_new(path: Path, content: Iterable[bytes | memoryview], mode: int = 0o666) -> None:
     """Write a new file in place of any file or link of that name, and flush it to disk. Raises OSError."""
     path.unlink(missing_ok=True)
-    with path.open("xb") as file:
+    with open(path, "xb", opener=lambda name, flags: os.open(name, flags, mode)) as file:
         for piece in content:
             file.write(piece)
         settle(file)
-
-
-def share_file(file: Path, root: Path) -> None:
-    """Replace a file by a hard link to an equal one of its name under `root`. Without one, it stays a copy."""
-    ours, link = file.stat(), file.with_name(f"{file.name}.part")
-    for twin in (Path(folder, file.name) for folder, _, names in os.walk(root) if file.name in names):
-        with suppress(OSError), ExitStack() as undo:   # no links here, too many of them, or a file just deleted
-            theirs = twin.lstat()   # not a symbolic link, nor a file with other permissions or another owner
-            if (theirs.st_mode, theirs.st_uid) == (ours.st_mode, ours.st_uid) and not os.path.samestat(theirs, ours):
-                os.link(twin, link)   # first, because it fails faster than a comparison
-                undo.callback(link.unlink, missing_ok=True)
-                if filecmp.cmp(twin, file, shallow=False):
-                    return os.replace(link, file)
 
 
 def settle(file: BinaryIO) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -31,10 +32,14 @@ class Reading(NamedTuple):
     is_whole: bool
 
 
-def reading_of(task: Arrays) -> Reading | None:
+def reading_of(task: Arrays, paths: Mapping[str, Path] | None = None) -> Reading | None:
     """How a task was read from files; None if that needs the user's objects, such as a data frame.
 
     The spec may come from anyone, so only a known reader with literal arguments is accepted.
+
+    Args:
+        task: The task.
+        paths: Where the files of each name are; by default where this process read them.
     """
     try:
         call: Any = ast.parse(task.made_by, mode="eval").body
@@ -45,13 +50,14 @@ def reading_of(task: Arrays) -> Reading | None:
     if reader not in READERS or None in keywords:
         return None
     origin, absent = origin_of(task), []
+    known = paths or (origin.paths if origin else {})
 
     def located(name: Any) -> Any:
         if isinstance(name, list):
             return [*map(located, name)]
         if isinstance(name, dict):
             return {client: located(each) for client, each in name.items()}
-        path = origin.paths.get(name) if origin else None
+        path = known.get(name)
         if path is not None:
             name = (path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path).as_posix()
         if not _exists(name):
@@ -62,7 +68,7 @@ def reading_of(task: Arrays) -> Reading | None:
     if task.memory_only:
         keywords["keep_rows"] = False
     for argument in ("test", "validation", "table"):
-        if origin and isinstance(keywords.get(argument), str) and keywords[argument] in origin.paths:
+        if isinstance(keywords.get(argument), str) and keywords[argument] in known:
             keywords[argument] = located(keywords[argument])
     return Reading(reader, source, keywords, absent, origin is not None and origin.fields == dict(task))
 

@@ -32,6 +32,7 @@ from .store.folder_lock import new_folder
 from .store.folder_name import folder_for
 from .store.lineage import branchings, changes_between, experiment_in
 from .store.placement import last_settings
+from .store.private_folder import is_confidential
 from .store.run_folder import BEST, EVENTS, PARENT, SNAPSHOT, RunFolder
 from .store.stored_run import StoredRun
 from .store.supplied_objects import SLOTS, supplied
@@ -164,13 +165,14 @@ def create(lineage: Lineage, round: int, new: Experiment, out: str | Path | None
 
     def fill(draft: Path) -> None:
         folder = RunFolder(draft)
-        folder.fill(new, by, share=lineage.folder.path)
+        folder.fill(new, by, near=lineage.folder.path)
         folder.write(EVENTS, map(event_log.line_of, known))
         folder.write(PARENT, map(event_log.line_of, later))
         for name, state in states.items():
             folder.keep(state, plan.world.layout, name)
 
-    return RunFolder(new_folder(folder_for(new, out), numbered or out is None, fill)), plan, states[SNAPSHOT], executor
+    path = new_folder(folder_for(new, out), numbered or out is None, fill, is_confidential(new))
+    return RunFolder(path), plan, states[SNAPSHOT], executor
 
 
 def warn(known: Sequence[Event]) -> None:

@@ -56,7 +56,7 @@ class Job(NamedTuple):
     path: Path
     base: Experiment
     seed: int
-    share: Path | None = None   # as in `RunFolder.create`
+    sweep: Path | None = None   # as in `RunFolder.create`
 
     @property
     def experiment(self) -> Experiment:
@@ -65,7 +65,7 @@ class Job(NamedTuple):
     def folder(self) -> RunFolder:
         if self.path.exists():
             return RunFolder.open(self.path)
-        return RunFolder.create(self.path, self.experiment, share=self.share)
+        return RunFolder.create(self.path, self.experiment, sweep=self.sweep)
 
 
 @dataclass

@@ -36,7 +36,9 @@ from .stepping import OnRound, check_callback, run_to_end
 from .store.extension import extended, is_finished
 from .store.folder_lock import new_folder
 from .store.folder_name import folder_for
+from .store.private_folder import is_confidential
 from .store.run_folder import EVENTS, SPEC, RunFolder
+from .store.shared_files import MANIFEST
 from .store.stored_run import StoredRun
 from .store.supplied_objects import check_slots, supplied
 
@@ -48,8 +50,6 @@ if TYPE_CHECKING:
     from ..drawing.figure import Figure
     from .export.held_out import HeldOut
     from .privacy.privacy_report import PrivacyReport
-
-MANIFEST = "sweep.json"  # in the folder of a sweep
 
 
 class Run(StoredRun, MemberHints):
@@ -743,7 +743,9 @@ def open_run(path: str | Path) -> Run:
 
     - `best.safetensors`: the best round's checkpoint, with `evaluate.keep_best` or `patience`.
     - `initial.safetensors`: the initial trainable weights and buffers of your own module.
-    - `data.safetensors`: your arrays and graphs up to 50 MB; tables and images only with `keep_rows=True`.
+    - `data.safetensors`: with `keep_rows=True`, your samples, up to 50 MB.
+    - `origin.json`: the paths of your data files, which are read again when the samples are needed.
+    - `.gitignore`: on your own data. Only you can then read the folder.
     - `columns.json`: the schema of a training table.
     - `parent.jsonl`: in a branch, its parent's later results.
     - `about.json`: the author, title and answers.
@@ -901,9 +903,9 @@ def _create_seed_folders(path: Path, experiments: list[Experiment], by: str | No
 
     def fill(draft: Path) -> None:
         for name, experiment in by_name.items():
-            RunFolder(draft / name).fill(experiment, by, share=draft)
+            RunFolder(draft / name).fill(experiment, by, near=draft)
 
-    parent = new_folder(path, numbered, fill)
+    parent = new_folder(path, numbered, fill, is_confidential(*experiments))
     return [RunFolder(parent / name) for name in by_name]
 
 

@@ -32,6 +32,7 @@ from ..runs.preparation import ready
 from ..runs.report.headline_metric import headline_of
 from ..runs.run_settings import settings
 from ..runs.session import stream
+from ..runs.store.private_folder import OWNER_ONLY, ignore_in_git, is_confidential, make_folder
 from .shapley import Coalition
 
 PER_CLIENT = ("mean_client", "worst_client", "best_client")
@@ -97,7 +98,10 @@ class Coalitions:
                     value = None
         self.values[coalition] = value if value is not None and math.isfinite(value) else None
         try:
-            self.file.parent.mkdir(parents=True, exist_ok=True)
+            make_folder(self.file.parent, is_confidential(self.experiment))
+            if is_confidential(self.experiment):   # the folder may have been there before
+                ignore_in_git(self.file)
+                self.file.touch(OWNER_ONLY)
             with self.file.open("a", encoding="utf-8") as file:
                 # The line break comes first, so that a line torn by a crash does not take this one with it.
                 file.write("\n" + json.dumps({"clients": coalition, "value": self.values[coalition]}))

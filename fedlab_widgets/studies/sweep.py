@@ -26,7 +26,8 @@ from ..runs.notices import topic
 from ..runs.parallel import Job
 from ..runs.progress import TimeLeft, runs_bar
 from ..runs.run import MANIFEST, Run
-from ..runs.store.folder_lock import taking_turns, write_shared
+from ..runs.store.folder_lock import taking_turns, write_shared, writing_to
+from ..runs.store.private_folder import make_folder
 from .failures import failure_warnings
 from .sweep_aliases import with_our_paths
 from .sweep_grid import Grid
@@ -214,6 +215,8 @@ def announce(grid: Grid, search: Search | None, tuned: Grid | None = None, text:
     stage = tuned or (search.trials(grid) if search else grid)
     ours = _terms(grid, search) if grid.shard else {}
     manifest = (tuned or grid).manifest.model_copy(update={"agreed": ours, "text": text})
+    with writing_to(grid.path):
+        make_folder(grid.path, grid.is_confidential)
     with taking_turns(grid.path / "shards"):
         theirs = stored.agreed if (stored := Manifest.read(grid.path)) else {}
         # A term that only one side has follows from another that differs.
@@ -226,12 +229,13 @@ def announce(grid: Grid, search: Search | None, tuned: Grid | None = None, text:
         if ours and theirs and not differing and not tuned:
             return
         begun = [bool(stage.stored(*run)) for run in stage.runs]   # refuses other experiments before any write
+        stage.make_folders()
         if search and not tuned:
             if stored and all(begun) and not grid.shard:   # repeating a call must not hide its results meanwhile
                 return
             manifest.combinations = [each._replace(folder=None) for each in manifest.combinations]
         manifest.earlier = earlier_calls(stored, manifest)
-        write_shared(grid.path / MANIFEST, as_json(manifest))
+        write_shared(grid.path / MANIFEST, as_json(manifest), grid.is_confidential)
 
 
 def _terms(grid: Grid, search: Search | None) -> dict[str, str]:

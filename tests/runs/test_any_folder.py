@@ -111,7 +111,7 @@ def begun(people, tmp_path_factory):
     folder = tmp_path_factory.mktemp("begun") / "run"
     e = fl.Experiment(task=task, net=fl.Logistic(), rounds=3, local=fl.SGD(epochs=1))
     fl.run(e, folder, progress=False, stop=lambda: "RoundEnded" in (folder / "events.jsonl").read_text("utf-8"))
-    assert len(list(folder.iterdir())) == 5
+    assert len(list(folder.iterdir())) == 6
     return folder
 
 

@@ -170,7 +170,7 @@ def test_a_tuned_sweep_stores_its_arrays_once(tmp_path):
 def test_simultaneous_writers_keep_one_copy_of_each_dataset(tmp_path):
     both, root = (experiment(), experiment(-X)), tmp_path / "new"
     with ThreadPoolExecutor(6) as pool:
-        folders = [*pool.map(lambda i: RunFolder.create(root / str(i), both[i % 2], share=root), range(6))]
+        folders = [*pool.map(lambda i: RunFolder.create(root / str(i), both[i % 2], sweep=root), range(6))]
     assert copies(root) == 2 and not [*root.rglob("*.part"), *root.rglob("*.lock")]
     assert all((folder.path / DATA).samefile(folders[i % 2].path / DATA) for i, folder in enumerate(folders))
 
@@ -185,5 +185,5 @@ def test_a_file_that_cannot_be_shared_is_copied(obstacle, tmp_path, monkeypatch)
         first.write_bytes(content[:-1] + b"?")
     else:
         first.symlink_to(first.rename(tmp_path / "elsewhere"))
-    second = RunFolder.create(tmp_path / "second", experiment(), share=tmp_path).path / DATA
+    second = RunFolder.create(tmp_path / "second", experiment()).path / DATA
     assert second.read_bytes() == content and not second.samefile(first)

@@ -142,7 +142,8 @@ class FlowNet(Net):
 
     def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
         made, test, found = self._reading(plan, state)
-        return {"samples": picture(made.x, made.client, test, plan.world.data.features),
+        shows_real = plan.experiment.task._may_record_samples
+        return {"samples": picture(made.x, made.client, test, plan.world.data.features, shows_real),
                 "distance": View("lines", "Distance to the test samples",
                                  "lower is better; even real samples have a small distance by chance",
                                  ("drawn", "real"), (found["sample_distance"], found["real_distance"]))}

@@ -11,16 +11,16 @@ POINTS = 400
 ACROSS = 100   # pixels of a line of pictures, about
 
 
-def picture(x: Tensor, client: Tensor, real: Tensor, features: tuple[str, ...]) -> View:
+def picture(x: Tensor, client: Tensor, real: Tensor, features: tuple[str, ...], shows_real: bool = True) -> View:
     """Of drawn rows x [rows, *inputs], whose experts [rows] finished them, and real rows [R, *inputs]."""
     x = x.nan_to_num()
     if x.dim() > 2:
         low, high = float(real.min()), float(real.max())
+        sheets = {"drawn": _sheet(x, 3, low, high)} | ({"real": _sheet(real, 1, low, high)} if shows_real else {})
         return View("sheets", "Generated samples", "always from the same noise: only the model differs",
-                    ("drawn", "real"), (_sheet(x, 3, low, high), _sheet(real, 1, low, high)))
-    x, client = x[:POINTS], client[:POINTS]
-    sets = {"real": real[:POINTS]} | {f"expert {i}" if i >= 0 else "drawn": x[client == i]
-                                      for i in client.unique().tolist()}
+                    tuple(sheets), tuple(sheets.values()))
+    x, client, real = x[:POINTS], client[:POINTS], real[:POINTS if shows_real else 0]
+    sets = {"real": real} | {f"expert {i}" if i >= 0 else "drawn": x[client == i] for i in client.unique().tolist()}
     about = "one colour per expert" if int(client[0]) >= 0 else "from the global model"
     if x.shape[1] > 2:
         about += f"; of {x.shape[1]} features, showing {' and '.join(features[:2]) or 'the first two'}"

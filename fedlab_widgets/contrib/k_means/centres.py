@@ -100,7 +100,8 @@ class Centres(FittedNet):
     def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
         centres, x = plan.world.module(state.model).centres.detach().cpu(), plan.world.data.test_x
         if x.dim() < 4:
-            samples = x[:SHOWN].flatten(1) if isinstance(x, Tensor) else centres[:0]
+            is_shown = isinstance(x, Tensor) and plan.experiment.task._may_record_samples
+            samples = x[:SHOWN].flatten(1) if is_shown else centres[:0]
             points = tuple([(at[0], at[-1]) for at in each[:, :2].tolist()] for each in (samples, centres))
             return {"centres": View("points", "Cluster centres", "The first two features.",
                                     ("test", "centres"), points)}

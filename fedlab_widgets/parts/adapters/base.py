@@ -108,6 +108,8 @@ class Tuned(nn.Module):
 class Adapter(FineTuning):
     """Base class of parameter-efficient fine-tuning: freezes another model and trains a few additional weights."""
 
+    _warms_on_any_samples = True
+
     def aimed_metric(self) -> str:
         return "upload_mb"
 

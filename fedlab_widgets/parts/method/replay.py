@@ -1,4 +1,5 @@
 from collections.abc import Iterator
+from typing import ClassVar
 
 import torch
 from pydantic import Field
@@ -11,12 +12,13 @@ class Replay(fl.Method):
     """Keep a few samples of each task on the client, and mix them into the batches of later tasks (experience replay).
 
     Each batch is joined by as many stored samples, drawn with replacement. They never leave the client. Raises BadInput
-    unless the inputs are tensors of one shape.
+    unless the inputs are tensors of one shape. Checkpoints hold these samples, so your own data need `keep_rows=True`.
     Source: Chaudhry et al. (2019).
     """
 
     when = "when classes arrive one task after another"
     reads_samples, sends_messages = True, False
+    _state_holds_samples: ClassVar[bool] = True
 
     exemplars: int = Field(10, ge=1, le=100_000, title="stored samples per task",
                            description="samples that a client keeps of each task in which it trains")

@@ -36,6 +36,7 @@ class Net(Part):
     _for_users: ClassVar[tuple[str, ...]] = ("build",)
     client_nets: ClassVar[Any] = ()   # the models that clients get in turn, if they do not all have this one
     needs_rows: ClassVar[bool] = False   # whether the trained weights are unusable without `warm`
+    _warms_on_any_samples: ClassVar[bool] = False   # whether `warm` reads only their form and the names of labels
     pretrained: ClassVar[bool] = False   # whether the initial weights have been trained already
     takes_adapters: ClassVar[bool] = False   # whether it may hold pretrained layers that an adapter can fine-tune
     makes: ClassVar[tuple[str, ...]] = ()   # the views that are the run's result, which the lab always shows

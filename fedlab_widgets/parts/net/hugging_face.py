@@ -70,7 +70,7 @@ class HuggingFace(Net):
 
     label = "Hugging Face model"
     _hub_fields = ("path",)
-    needs_rows = True
+    needs_rows = _warms_on_any_samples = True
     pretrained: ClassVar[bool] = True
     takes_adapters = True
     earlier_defaults: ClassVar[dict[str, Any]] = {"softmax": "labels", "numeric_labels": "text"}

@@ -7,6 +7,7 @@ import math
 from torch import Tensor
 
 SHADES = 99
+WITHHELD = (("", "Not shown, because the run folder would hold your samples. Read the data with keep_rows=True."),)
 
 
 def picture(x: Tensor) -> tuple[tuple[int, ...], ...]:

@@ -16,7 +16,7 @@ from ...core.spec.problem import Problem
 from ...core.types import Memory, Seen, View
 from ...core.world import World
 from .base import Probe
-from .drawn_rows import person, picture
+from .drawn_rows import WITHHELD, person, picture
 from .truth import own_rows
 
 STARTS = 4        # of a search, side by side; the best one counts
@@ -57,8 +57,8 @@ class GradientInversion(Probe):
         true = rows[int((rows - x).flatten(1).pow(2).sum(1).argmin())].clone()
         error = float((x - true).cpu().double().pow(2).mean())
         psnr = min(10 * math.log10((high - low) ** 2 / error), SHARPEST) if error else SHARPEST
-        return Memory(shared={"client": seen.cohort.ids[:1], "true": true, "rebuilt": x,
-                              "psnr": torch.tensor(psnr).to(x)})
+        samples = {"true": true, "rebuilt": x} if plan.experiment.task._may_record_samples else {}
+        return Memory(shared={"client": seen.cohort.ids[:1], **samples, "psnr": torch.tensor(psnr).to(x)})
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:
         world = plan.world
@@ -78,6 +78,8 @@ class GradientInversion(Probe):
         title = "What the server sees"
         said = (f"reconstructed from the update of client {client}, beside its nearest sample: PSNR {psnr:.0f} dB "
                 "(recognisable above 20, noise below 10)")
+        if "true" not in k:
+            return {"gradient_inversion": View("text", title, said, values=WITHHELD)}
         names = ("original", "reconstruction")
         if k["true"].dim() == 3:
             data = plan.world.data.x

@@ -33,6 +33,7 @@ from .noisy_evaluation import noise_notes
 from .supervised import Supervised
 
 SCHEMAS: dict[str, dict] = {}   # of the tasks that were made from tables, by fingerprint; see `table_schema`
+REREADERS: dict[str, Callable[[], None]] = {}   # by fingerprint, what reads the files of a stored run again
 SPLIT_KEYS = ("times", "ids", "held_out", HASHES)
 STORAGE = ("keep_rows", "memory_only")   # fields that change no result
 UNTITLED = "my data"
@@ -176,6 +177,14 @@ class Arrays(Supervised):
             return data
         return _with_validation_samples(data, held | {"x": _floats(held["x"]), "y": self.scaled(held["y"]).to(y.dtype)})
 
+    def _placeholders(self) -> Data:
+        """Data of this form that are all zeros, for a process that lacks the samples."""
+        x, y = torch.zeros(2, *self.shape[1:]), torch.zeros(2, dtype=torch.int64)
+        return Data(x, y, y, x, y, y, integer_inputs=self.integer_inputs, **self._fields_without_rows())
+
+    def _fields_without_rows(self) -> dict[str, Any]:
+        return self.model_copy(update={"clients": ("",)}).data_fields()   # only the rows may name many clients
+
     @property
     def has_byte_texts(self) -> bool:
         return self.byte_texts
@@ -202,7 +211,7 @@ class Arrays(Supervised):
 
     def external_files(self) -> dict[str, str]:
         """The fingerprints of what the task's own omits: any original images, and IDs whose hashes decide."""
-        rows = ROWS.get(self.sha256, {})
+        rows = ROWS[self.sha256] if find_rows(self) else Rows()
         found = {"an image": rows.get(DIGESTS), "an ID": rows.get(HASHES) if self._has_own_hashes else None}
         return {f"{what} of task = {self.title!r}": hashlib.sha256(values).hexdigest()
                 for what, values in found.items() if values is not None}
@@ -287,10 +296,18 @@ def _floats(x: torch.Tensor) -> torch.Tensor:
 
 def rows_of(task: Arrays) -> Rows:
     """The rows behind a task, by field name. Raises BadInput when this process does not have them."""
-    if not has_rows(task):
+    if not find_rows(task):
         raise BadInput(f"task = {task.title!r}: the data with fingerprint {task.sha256[:12]}… are not loaded; call "
                        f"{task.made_by} first")
     return ROWS[task.sha256]
+
+
+def find_rows(task: Arrays) -> bool:
+    """`has_rows`, after reading a stored run's files again if that is needed. Raises BadInput if they have changed."""
+    if not has_rows(task) and task.sha256 in REREADERS:
+        REREADERS[task.sha256]()
+        hold(task)
+    return has_rows(task)
 
 
 def rows_behind(parts: Iterable[object]) -> list[tuple[Arrays, dict[str, np.ndarray]]]:

@@ -60,6 +60,8 @@ class Datasets(UserObject, Supervised):
                                description="whether it is split as all readers' samples are; not in earlier versions")
     originals: Literal["", "images", "resized images", "texts"] = Field(
         "", title="originals", json_schema_extra=OMIT_DEFAULT, description="what a named backbone reads of a sample")
+    keep_rows: bool = Field(False, json_schema_extra=OMIT_DEFAULT,
+                            description="whether parts may record some samples in run folders")
 
     def _as_call(self) -> Call:
         return self._reader_call("from_datasets", self.title)
@@ -161,7 +163,7 @@ class Datasets(UserObject, Supervised):
                            "was for this run.")
         given = given._as_read_for(self.sha256)
         # A run keeps the rules that it began with.
-        kept = ["disjoint_test", "stratified", "scaling_follows_model", "whole_persons"]
+        kept = ["disjoint_test", "stratified", "scaling_follows_model", "whole_persons", "keep_rows"]
         if not self.shared_split:
             kept += ["shared_split", "own_test_set", "own_hashes", "originals"]
             kept += ["target_mean", "target_std"] if self.target_std and given.target_std else []
@@ -191,7 +193,8 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
                   target: int | str | None = None, group: Any = None, test_group: Any = None, client: Any = None,
                   favourable: Any = None, collate_fn: Callable | None = None, scale_targets: bool | None = None,
                   name: str = "my data", unlabelled: Any = None, split_by_time: Any = None,
-                  split_by_id: Any = None, positive: Any = None, validation_group: Any = None) -> Datasets:
+                  split_by_id: Any = None, positive: Any = None, validation_group: Any = None,
+                  keep_rows: bool = False) -> Datasets:
     """Create a task from one Dataset, or from one Dataset or DataLoader per client.
 
     Samples are `x`, `(x, y)`, `(x1, x2, y)` or dicts. They are read once now, for labels and a fingerprint, and then
@@ -242,6 +245,7 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
         split_by_time: As in `from_arrays`, or a field.
         split_by_id: As in `from_arrays`, or a field.
         positive: The class that precision, recall and F1 score. Of two classes, by default `favourable`.
+        keep_rows: Let run folders hold the samples that a probe shows or `fl.Replay` keeps. Datasets are never copied.
 
     Returns:
         The task, for `fl.Experiment(task=...)`.
@@ -267,7 +271,7 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
             data = kept if len(kept) > 1 else kept.popitem()[1]
     # These are checked before the slow pass over the samples.
     settings = Datasets(title=name, validation=validation, test_share=splits.share_of(test), stratified=True,
-                        shared_split=True)
+                        shared_split=True, keep_rows=keep_rows)
     test_set = None if splits.is_share(test) or "test" in masks else test
     request = Request(data, test_set, options, classes, inputs, target, group, test_group, client, collate_fn,
                       split_by_time, split_by_id, unlabelled, validation_set, validation_group, masks=masks,

@@ -92,6 +92,17 @@ class Texts(TextTask, arrays.Arrays):
             rows["labels"] = self.scaled(torch.from_numpy(rows["labels"])).float().numpy()
         return data_of(rows, self.tokenizer, **fields)
 
+    def _placeholders(self) -> Data:
+        rows = {"tokens": np.zeros(4, np.int64), "lengths": np.array([2, 2]), "test": np.array([False, True])}
+        fields = self._fields_without_rows()
+        if self.models_language:
+            fields["labels"] = ()
+        else:
+            rows["labels"] = np.zeros(2, np.int64)
+        if self.conversations:
+            rows["responses"] = np.ones(4, bool)
+        return data_of(rows, self.tokenizer, **fields)
+
     @property
     def _for_labels(self) -> type[Classification]:
         is_plain = self.kind == "classification" and self.objective is None and not self.probabilities

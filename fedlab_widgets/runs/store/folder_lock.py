@@ -19,6 +19,7 @@ from filelock import FileLock, Timeout
 
 from ...core.errors import BadInput, DiskProblem
 from ...core.files import put_in_place, write_whole
+from .private_folder import OWNER_ONLY, ignore_in_git, make_folder
 
 WRITER, ABOUT_WRITER = ".writer.lock", ".about.lock"
 WAIT = 2.0   # seconds; `has_writer` in another process holds the lock for a moment
@@ -26,10 +27,11 @@ STALE_PAUSES = (0.0, 0.1, 0.5, 2.0)   # seconds before each further attempt
 _Result = TypeVar("_Result")
 
 
-def new_folder(path: Path, numbered: bool = False, fill: Callable[[Path], object] | None = None) -> Path:
+def new_folder(path: Path, numbered: bool = False, fill: Callable[[Path], object] | None = None,
+               private: bool = False) -> Path:
     """`whole_folder` for a run or sweep. Raises BadInput if the name is taken, and DiskProblem."""
     try:
-        return whole_folder(path, numbered, fill)
+        return whole_folder(path, numbered, fill, private)
     except OSError as error:
         if not numbered and os.path.lexists(path):
             raise BadInput(f"out = {str(path)!r} already exists, and runs are never overwritten; choose another "
@@ -39,13 +41,15 @@ def new_folder(path: Path, numbered: bool = False, fill: Callable[[Path], object
                              "free up space or choose another folder with out=") from None
 
 
-def whole_folder(path: Path, numbered: bool = False, fill: Callable[[Path], object] | None = None) -> Path:
+def whole_folder(path: Path, numbered: bool = False, fill: Callable[[Path], object] | None = None,
+                 private: bool = False) -> Path:
     """Create a folder that appears complete or not at all. Of simultaneous callers, exactly one gets each name.
 
     Args:
         path: The folder to create.
         numbered: If the name is taken, append -2, -3, ... instead of raising OSError.
         fill: Writes the content into the hidden folder that it is given, and leaves no file open.
+        private: As in `make_folder`.
 
     Returns:
         The folder that was created. Example: `whole_folder(Path("model"), fill=lambda draft: (draft / "a").touch())`.
@@ -60,14 +64,14 @@ def whole_folder(path: Path, numbered: bool = False, fill: Callable[[Path], obje
     draft = path.parent / f"{prefix}{secrets.token_hex(6)}.part"
     # The lock is outside the draft, because Windows renames no folder that holds an open file.
     with locked(draft.with_suffix(".lock"), wait=60), ExitStack() as undo:
+        undo.callback(shutil.rmtree, draft, ignore_errors=True)
+        make_folder(draft, private)
         if fill:
-            draft.mkdir()
-            undo.callback(shutil.rmtree, draft, ignore_errors=True)
             fill(draft)
         for number in itertools.count(1):
             folder = path if number == 1 else path.with_name(f"{path.name}-{number}")
             try:
-                if fill and not os.path.lexists(folder):   # on POSIX, a rename would replace an empty folder
+                if (fill or private) and not os.path.lexists(folder):   # a rename may replace an empty folder
                     put_in_place(draft, folder)
                 else:
                     folder.mkdir()
@@ -121,23 +125,26 @@ def locked(file: Path, wait: float | None = None, keep: bool = False) -> Iterato
 
 def taking_turns(path: Path, wait: bool = True) -> ExitStack:
     """Lock a path among a sweep's processes until the result is closed. Raises BadInput if busy, and DiskProblem."""
-    with ExitStack() as stack, _writing(path.parent):
+    with ExitStack() as stack, writing_to(path.parent):
         path.parent.mkdir(parents=True, exist_ok=True)
         stack.enter_context(locked(path.with_name(f".{path.name}.lock"), -1 if wait else 0, keep=True))
         return stack.pop_all()
 
 
-def write_shared(file: Path, content: bytes) -> None:
+def write_shared(file: Path, content: bytes, private: bool = False) -> None:
     """Replace a file that several processes write, unless it has this content. Raises DiskProblem."""
     with suppress(OSError):
         if file.read_bytes() == content:
             return
-    with taking_turns(file), _writing(file):
-        write_whole(file, [content])
+    with taking_turns(file), writing_to(file):
+        if private:
+            ignore_in_git(file)
+        write_whole(file, [content], OWNER_ONLY if private else 0o666)
 
 
 @contextmanager
-def _writing(place: Path) -> Iterator[None]:
+def writing_to(place: Path) -> Iterator[None]:
+    """Turn an OSError into a DiskProblem about this file or folder."""
     try:
         yield
     except OSError as error:

@@ -27,7 +27,7 @@ from ...compat.earlier_custom_parts import custom_parts_of
 from ...core import tensor_file
 from ...core.errors import BadInput, DiskProblem
 from ...core.events import Event
-from ...core.files import patiently, settle, share_file, write_whole
+from ...core.files import patiently, settle, write_whole
 from ...core.layout import Layout
 from ...core.spec.part import Spec, lookup
 from ...core.spec.saved_spec import BUILT_IN
@@ -38,12 +38,15 @@ from ...experiments.experiment import SCHEMA, Experiment
 from ...parts.task import arrays
 from . import event_log, snapshot_index
 from .about import About
+from .data_origin import ORIGIN, origin_record, read_on_demand
 from .external_files import EXTERNAL, external_record
 from .folder_lock import ABOUT_WRITER, WRITER, locked, new_folder
+from .private_folder import GITIGNORE, is_confidential, make_folder, refuse_kept_samples
+from .shared_files import write_once
 
-SPEC, EVENTS, SNAPSHOT, DATA, SOURCES, COLUMNS, ABOUT, BEST, INITIAL, PARENT, _ = FILES = (
+SPEC, EVENTS, SNAPSHOT, DATA, SOURCES, COLUMNS, ABOUT, BEST, INITIAL, PARENT, *_ = FILES = (
     "spec.json", "events.jsonl", "snapshot.safetensors", "data.safetensors", "sources.json", "columns.json",
-    "about.json", "best.safetensors", "initial.safetensors", "parent.jsonl", EXTERNAL)
+    "about.json", "best.safetensors", "initial.safetensors", "parent.jsonl", EXTERNAL, ORIGIN)
 HELD = 60.0         # seconds that a run waits for a file which it must write and another program holds open
 LARGEST_COPY = 50 * 2**20   # bytes of a user's rows that a run folder keeps a copy of, where the task allows one
 
@@ -57,39 +60,50 @@ class RunFolder:
 
     @classmethod
     def create(cls, path: Path, experiment: Experiment, by: str | None = None, numbered: bool = False,
-               share: Path | None = None) -> RunFolder:
+               sweep: Path | None = None) -> RunFolder:
         """A new folder with the spec in it, and whose run it is: see `About.of`. If the name is taken, the next free
-        one is used if `numbered`, else BadInput is raised. `share` is as in `fill`."""
+        one is used if `numbered`, else BadInput is raised. `sweep` is the folder of the sweep that it belongs to."""
         with ExitStack() as stack:
-            if share:   # processes take turns, so that each finds the first one's files
+            if sweep:   # processes take turns, so that each finds the first one's files
                 with suppress(BadInput, OSError):   # without the lock, there is at worst another copy
-                    stack.enter_context(locked(share / ".share.lock", HELD))
-            return cls(new_folder(cls(path).path, numbered, lambda draft: cls(draft).fill(experiment, by, share)))
+                    stack.enter_context(locked(sweep / ".share.lock", HELD))
+            return cls(new_folder(cls(path).path, numbered, lambda draft: cls(draft).fill(experiment, by, sweep),
+                                  is_confidential(experiment)))
 
-    def fill(self, experiment: Experiment, by: str | None = None, share: Path | None = None) -> None:
+    def fill(self, experiment: Experiment, by: str | None = None, near: Path | None = None) -> None:
         """Write all that a resume needs before the first round, into a draft of `new_folder`. Arrays and initial
-        weights are stored once among the runs under the folder `share`."""
+        weights are shared with the runs under and beside the folder `near`, which is by default this one."""
         from .supplied_objects import keep_initial_weights  # it imports this module
 
-        self.path.mkdir(exist_ok=True)
+        refuse_kept_samples(experiment)
+        make_folder(self.path, is_confidential(experiment))
         if (about := About.of(by)) != About():
             self._write(ABOUT, [about.to_json().encode()])
         if external := external_record(experiment):
             self._write(EXTERNAL, [json.dumps(external, indent=2).encode()])
-        if isinstance(experiment.task, arrays.Arrays) and experiment.task.keep_rows:
-            rows = arrays.rows_of(experiment.task)
-            if sum(a.nbytes for a in rows.values()) <= LARGEST_COPY:
-                tensors = {name: torch.from_numpy(a) for name, a in rows.items()}
-                self._write(DATA, tensor_file.pieces(tensors, {"digest": _digest(tensors)}))
+        if isinstance(experiment.task, arrays.Arrays):
+            self._record_data(experiment.task, near)
         if schema := type(experiment.task).table_schema(experiment.task):
             self._write(COLUMNS, [json.dumps(schema, ensure_ascii=False).encode()])
         if sources := _sources(experiment):
             self._write(SOURCES, [json.dumps(sources, indent=2).encode()])
-        keep_initial_weights(self, experiment)
-        for file in (self.path / DATA, self.path / INITIAL):
-            if share and file.is_file():
-                share_file(file, share)
+        keep_initial_weights(self, experiment, near)
         self._write(SPEC, [experiment.to_json().encode()])
+
+    def _record_data(self, task: arrays.Arrays, near: Path | None) -> None:
+        """Note where the samples were read, and copy them if the user has asked for that."""
+        if paths := origin_record(task):
+            self._write(ORIGIN, [json.dumps(paths, indent=2).encode()])
+        if task.keep_rows and sum(a.nbytes for a in arrays.rows_of(task).values()) <= LARGEST_COPY:
+            tensors = {name: torch.from_numpy(a) for name, a in arrays.rows_of(task).items()}
+            self.write_tensors(DATA, tensors, _digest(tensors), near)
+
+    def write_tensors(self, name: str, tensors: Mapping[str, Stored], digest: str, near: Path | None = None) -> None:
+        """Create a file that other runs may have too, as `fill` describes. Raises DiskProblem."""
+        try:
+            write_once(self.path / name, lambda: tensor_file.pieces(tensors, {"digest": digest}), near or self.path)
+        except OSError as error:
+            raise self._problem(error) from None
 
     @classmethod
     def open(cls, path: str | Path) -> RunFolder:
@@ -137,11 +151,14 @@ class RunFolder:
         rows = self._bring_back_rows() if (self.path / DATA).is_file() else None   # held until the task holds them
         try:
             spec = self._read(SPEC)
-            return Experiment.from_json(spec, custom_parts_of(spec, self.path / SOURCES, self.path / EVENTS))
+            experiment = Experiment.from_json(spec, custom_parts_of(spec, self.path / SOURCES, self.path / EVENTS))
         except BadInput as error:
             raise BadInput(f"{self.path / SPEC}: {error}{self._own_parts()}") from None
         finally:
             del rows
+        if isinstance(experiment.task, arrays.Arrays):
+            read_on_demand(experiment.task, self.path)
+        return experiment
 
     def about(self) -> About:
         """What people say of the run. Raises BadInput where the file is damaged."""
@@ -170,8 +187,9 @@ class RunFolder:
             with locked(self.path / WRITER):
                 for name in (*FILES, *(f"{name}.part" for name in FILES), ABOUT_WRITER):
                     (self.path / name).unlink(missing_ok=True)
-            others = sorted(entry.name for entry in self.path.iterdir())
-            if not others:
+            others = sorted(entry.name for entry in self.path.iterdir() if entry.name != GITIGNORE)
+            if not others:   # what stays, such as figures, stays ignored
+                (self.path / GITIGNORE).unlink(missing_ok=True)
                 self.path.rmdir()
         except OSError as error:
             raise BadInput(f"{self.path} cannot be deleted ({error.strerror}); check its permissions, and that no "

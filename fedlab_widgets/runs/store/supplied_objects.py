@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 import torch
@@ -29,7 +30,7 @@ SLOTS = ("net", "task", "local", "aggregate", "partition")
 BY_NAME = ".by_name"   # the JSON of a module's `references`, as a tensor so that the file's digest covers it
 
 
-def keep_initial_weights(folder: RunFolder, experiment: Experiment) -> None:
+def keep_initial_weights(folder: RunFolder, experiment: Experiment, near: Path | None = None) -> None:
     """Save the initial weights of module instances: unlike a factory's, the seed cannot reproduce them."""
     if (folder.path / INITIAL).exists():
         return
@@ -43,7 +44,7 @@ def keep_initial_weights(folder: RunFolder, experiment: Experiment) -> None:
                 own[BY_NAME] = torch.tensor(list(json.dumps(by_name).encode()), dtype=torch.uint8)
             tensors |= {f"{part.sha256}/{name}": tensor.detach().contiguous() for name, tensor in own.items()}
     if tensors:
-        folder.write(INITIAL, tensor_file.pieces(tensors, {"digest": fingerprint(sorted(tensors.items()))}))
+        folder.write_tensors(INITIAL, tensors, fingerprint(sorted(tensors.items())), near)
 
 
 def check_slots(given: Mapping[str, Any]) -> None:

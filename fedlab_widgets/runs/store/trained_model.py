@@ -19,13 +19,14 @@ from ...core.spec.part import parts_in
 from ...core.types import State
 from ...core.user_code.cpu_only import cpu_only
 from ...core.user_code.module_copy import move
+from ...core.user_code.user_objects import implements, user_defines
 from ...engine.build_world import cpu_world, initialising
 from ...engine.metrics.evaluation import have_trained
 from ...engine.plan import Plan, begin, prepare
 from ...experiments.experiment import Experiment
 from ...parts.net.torch_module import TorchModule
 from ...parts.partition.changing import in_round
-from ...parts.task.arrays import has_rows
+from ...parts.task.arrays import Arrays, has_rows
 from ...parts.task.supervised import Supervised
 from .external_files import with_recorded_revisions
 from .placement import last_settings
@@ -53,14 +54,34 @@ def trained_model(folder: RunFolder, e: Experiment, client: int | None, checkpoi
     if e.task.at_sites and e.own_models and (client is not None or not e.personalised):
         raise BadInput("the personalised models of this run stay at the sites; each has its own in exports/, and as a "
                        "state_dict in models/, inside the folder of fedlab site")
-    needs_data = client is not None or e.own_models or any(getattr(part, "needs_rows", False) for part in parts_in(e))
-    has_data = has_rows(e.task)
+    needs_warming = any(getattr(part, "needs_rows", False) for part in parts_in(e))
+    if client is None and not has_rows(e.task) and _has_one_model(e) and (not needs_warming or _warms_without_data(e)):
+        return _without_data(folder, e, checkpoint, needs_warming)
     # A user's model may be large, so it is loaded without trial batches and without the clients' state.
     is_costly = isinstance(e.net, TorchModule) or e.net.cached_backbone is not None
-    if not needs_data and (not has_data or is_costly and isinstance(e.task, Supervised)):
+    if client is None and is_costly and isinstance(e.task, Supervised) and not (e.own_models or needs_warming):
         return _without_data(folder, e, checkpoint)
     with cpu_only(events):
         return _with_data(*restored(folder, e, checkpoint), client)
+
+
+def _has_one_model(e: Experiment) -> bool:
+    """Whether the model is whole without choosing a client."""
+    return not e.per_architecture and (_is_pooled(e) or not implements(e.distribute, "kept"))
+
+
+def _is_pooled(e: Experiment) -> bool:
+    """Whether a single client holds all weights, as in centralised training."""
+    return e.distribute.pools and not e.distribute.shares_weights and not e.personalised and not e.task.at_sites
+
+
+def _warms_without_data(e: Experiment) -> bool:
+    """Whether the weights that the checkpoint lacks, such as those beneath an adapter, follow from the settings."""
+    if not isinstance(e.task, Arrays) or e.net.public_rows or e.net.cached_backbone:
+        return False
+    warming = [part for part in parts_in(e) if getattr(part, "needs_rows", False)]
+    is_custom = any(user_defines(part, "build_for", "warm", "prepare") for part in parts_in(e) if part.slot == "net")
+    return not is_custom and all(getattr(part, "_warms_on_any_samples", False) for part in warming)
 
 
 def _with_data(plan: Plan, state: State, client: int | None) -> nn.Module:
@@ -85,16 +106,31 @@ def _with_data(plan: Plan, state: State, client: int | None) -> nn.Module:
     return net_of(world.module(rows[0], share_frozen=False), client or 0)
 
 
-def _without_data(folder: RunFolder, e: Experiment, checkpoint: str) -> nn.Module:
+def _without_data(folder: RunFolder, e: Experiment, checkpoint: str, warm: bool = False) -> nn.Module:
     task: Any = e.task
     flat, saved = folder.global_model(checkpoint)
     shape = [last_settings(folder.events())["features"]] if e.net.cached_backbone else task.shape[1:]
     with initialising(e.net, e.seed):
         model = e.net.build(torch.Size(shape), getattr(task, "outputs", None) or len(task.labels))
+        if warm:
+            e.net.warm(model, task._placeholders())
     move(model, flat.device, flat.dtype)
     _load(model, saved or Layout.of(model).views(flat))   # the oldest checkpoints do not name their tensors
+    if _is_pooled(e):
+        plain = Layout.of(model)
+        buffers = tuple(name for name in saved if name not in (*plain.names, *plain.server_buffers))
+        _load(model, _of_single_client(folder, checkpoint, Layout.of(model, buffers), flat))
     model.eval()
     return model
+
+
+def _of_single_client(folder: RunFolder, checkpoint: str, layout: Layout, flat: Tensor) -> dict[str, Tensor]:
+    """The weights and running statistics of client 0, by name."""
+    tables = {"own/rows": layout.columns(("*",)), "memory/buffers/own/local/rows": layout.buffer_columns(("*",))}
+    for name, columns in tables.items():
+        if columns.width:
+            flat = columns.put(folder.tensor(name, 0, checkpoint)[None], into=flat)[0]
+    return layout.state(flat)
 
 
 @torch.no_grad()

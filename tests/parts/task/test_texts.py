@@ -13,7 +13,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.core.data.model_io import call
 from fedlab_widgets.core.events import Shown, Started, Warned
-from fedlab_widgets.parts.task.arrays import same_data
+from fedlab_widgets.parts.task.arrays import ROWS, same_data
 from fedlab_widgets.parts.task.benchmarks import austen
 from fedlab_widgets.parts.task.language import mean_loss
 from fedlab_widgets.readers.text.tokenizer import tokenizer_of
@@ -55,6 +55,24 @@ def labelled(path):
     def labels(texts):
         return ["cat" if "cat" in text else "none" for text in texts]
     return fl.from_texts(TRAIN, labels(TRAIN), CLIENTS, tokenizer=path, test=(TEST, labels(TEST)))
+
+
+@pytest.mark.parametrize("adapter", [None, fl.Lora, fl.SoftPrompt])
+@pytest.mark.parametrize("read", [language, chat, labelled])
+def test_a_model_is_rebuilt_and_exported_without_the_texts(read, adapter, models, tmp_path, monkeypatch):
+    done = run(experiment(read(models["bert" if read is labelled else "llama"]), adapter), tmp_path)
+
+    def results(folder):
+        stored = fl.open_run(done.path)
+        files = {file.name: file.read_bytes() for file in stored.save_model(tmp_path / folder).glob("*.safetensors")}
+        use = stored.predict_proba(TEST).tolist() if read is labelled else fl.write(stored, "the cat", 5)
+        return stored.model().state_dict(), files, use
+
+    weights, *expected = results("with")
+    monkeypatch.delitem(ROWS, done.experiment.task.sha256)
+    rebuilt, *found = results("without")
+    torch.testing.assert_close(rebuilt, weights, rtol=0, atol=0)
+    assert found == expected and found[0]
 
 
 def their_loss(model, tokenizer, texts, responses=None):

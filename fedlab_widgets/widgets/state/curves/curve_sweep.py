@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import warnings
 from collections.abc import Collection, Iterable, Mapping
@@ -20,6 +21,8 @@ from ....experiments.experiment import Experiment
 from ....runs.quick_try import cut
 from ....runs.run import Run
 from ....runs.store.folder_lock import new_folder
+from ....runs.store.private_folder import is_confidential, make_folder
+from ....runs.store.run_folder import DATA, INITIAL
 from ....runs.store.stale import same_settings
 from ....studies.response.curve import Curve, Point, points_of, stored_record
 from ....studies.response.plots import NO_PRIVACY
@@ -82,7 +85,7 @@ class CurveSweep:
         if cells:
             folder = _folder(out, f"vary-{self.axis.key.replace('.', '-') or 'runs'}", cells, taken)
             grid = self._grid(cells, folder, where)
-            folder.mkdir(parents=True, exist_ok=True)  # or the next curve would take it too
+            make_folder(folder, grid.is_confidential)  # or the next curve would take it too
             self.runner = SweepRunner(grid)
         self.cells, self.refusals = cells, refusals
 
@@ -181,10 +184,18 @@ class StoredCurve(CurveSweep):
 
 def _copy(run: Run, target: Path) -> None:
     def fill(draft: Path) -> None:
-        shutil.copytree(run.path, draft, dirs_exist_ok=True)
+        shutil.copytree(run.path, draft, copy_function=_copy_or_link, dirs_exist_ok=True)
 
     if run.status == "finished" and not run.branch_points:
-        Run(new_folder(target, False, fill)).tell(title="", label="", colour=0)
+        Run(new_folder(target, False, fill, is_confidential(run.experiment))).tell(title="", label="", colour=0)
+
+
+def _copy_or_link(source: str, target: str) -> None:
+    """Samples and initial weights are large and never change, so they are stored once."""
+    if Path(source).name in (DATA, INITIAL):
+        with suppress(OSError):
+            return os.link(source, target)
+    shutil.copy2(source, target)
 
 
 def _folder(out: Path, stem: str, cells: Mapping[str, Experiment], taken: Collection[Path]) -> Path:
