@@ -116,7 +116,7 @@ def begun(people, tmp_path_factory):
 
 
 def test_a_run_or_a_sentence(begun, people, tmp_path):
-    files = {path.name: path.read_bytes() for path in begun.iterdir()}
+    files = {path.name: path.read_bytes() for path in begun.glob("[!.]*")}
 
     @MANY
     @given(st.sampled_from(sorted(files)), DAMAGE)
