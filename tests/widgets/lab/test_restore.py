@@ -50,14 +50,16 @@ def restored(lab):
     return {run.path for run in lab._state.history.runs}, len(lab._state.history.variations)
 
 
-def test_opening_a_stored_run_keeps_the_runs_curves_and_settings(opened):
+def test_opening_a_stored_run_keeps_the_runs_curves_and_settings(opened, tmp_path):
     lab = opened()
     paths = [trained(lab, seed=seed) for seed in (1, 2)]
     lab.vary("clients", [2, 3], seeds=1)
     ended(lab)
     lab.experiment = settings = lab.experiment.changed(rounds=7)
     lab = opened()
-    lab._state.open_run(fl.open_run(paths[0]))
+    paths.append(fl.run(SMALL, tmp_path / "from a script", progress=False).path.resolve())
+    for path in (paths[0], paths[-1]):
+        lab._state.open_run(fl.open_run(path))
     ended(lab)
     assert lab.board.controls["restore"]
     lab = opened()
