@@ -1,5 +1,7 @@
 """Secure aggregation: the sum is exact to the last bit, and neither one row nor a sum of too few is ever open."""
 
+from dataclasses import replace
+
 import numpy as np
 import pytest
 import torch
@@ -63,6 +65,14 @@ def test_one_row_is_noise_and_another_in_every_round(world):
     for sent in (first, second):
         spread = sent.double() / 2**31   # uniform from -1 to 1: mean 0, variance 1/3
         assert spread.mean(1).abs().max() < 0.05 and (spread.var(1) - 1 / 3).abs().max() < 0.05
+
+
+@pytest.mark.parametrize("other", [{"round": 2}, {"purpose": "statistics"}])
+def test_no_mask_is_used_twice_even_between_the_same_neighbours(world, other):
+    """Otherwise the difference of a client's two messages would be that of its updates."""
+    first = session(world, 4)
+    rows = torch.zeros(4, 100, dtype=torch.int32)
+    assert not (first.masked(rows, first.asked) == replace(first, **other).masked(rows, first.asked)).any()
 
 
 def test_too_few_open_nothing(world):

@@ -18,7 +18,7 @@ from fedlab_widgets.parts.net.torch_module import TorchModule
 from fedlab_widgets.readers.text.byte_texts import as_texts
 from fedlab_widgets.runs.export import save_model
 
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
 FEWER = {"dp-opt": {"task.households": 50, "privatise": None, "rounds": 4}}
 
@@ -71,6 +71,7 @@ def check_accuracy(run, tmp_path, column="accuracy", **how):
     return folder
 
 
+@pytest.mark.slow
 def test_a_learned_prompt(tmp_path, shortened):
     check_accuracy(fl.run(shortened("dp-opt"), tmp_path / "run"), tmp_path)
 
@@ -141,6 +142,7 @@ def test_a_model_of_the_transformers_library(recipe, tmp_path, shortened):
     assert not any(path.encode() in file.read_bytes() for file in folder.rglob("*.*"))
 
 
+@pytest.mark.slow
 def test_a_model_with_two_inputs(tmp_path):
     class Pair(nn.Linear):
         def forward(self, x):
@@ -155,6 +157,7 @@ def test_a_model_with_two_inputs(tmp_path):
     assert np.mean(predicted == [y for _, y in samples]) == pytest.approx(run.history.accuracy.iloc[-1])
 
 
+@pytest.mark.slow
 def test_a_model_that_branches_on_values_is_refused(base, tmp_path, refused):
     class Branching(nn.Linear):
         def forward(self, x):
@@ -185,6 +188,7 @@ def test_thresholds_are_never_dropped_silently(base, tmp_path, refused):
     assert (run.predict(x, thresholds=False) == run.model()(torch.tensor(x).float()).argmax(1).numpy()).all()
 
 
+@pytest.mark.slow
 def test_a_model_other_than_the_reported_one_comes_with_a_warning(base, tmp_path):
     x = np.zeros((2, 4))
     with pytest.warns(UserWarning, match="Without client= you get the global model.*shared_accuracy"):
@@ -197,6 +201,7 @@ def test_a_model_other_than_the_reported_one_comes_with_a_warning(base, tmp_path
         fl.open_run(run.path).predict(x)
 
 
+@pytest.mark.slow
 def test_only_the_owner_gets_the_withheld_blocks(tmp_path, shortened):
     run = fl.run(shortened("crash"), tmp_path / "run")
     model = run.model()
@@ -205,6 +210,7 @@ def test_only_the_owner_gets_the_withheld_blocks(tmp_path, shortened):
     assert secret in archive(check_accuracy(run, tmp_path, "plugged_in_accuracy", plugged_in=True))
 
 
+@pytest.mark.slow
 def test_an_export_holds_no_samples_paths_or_weights_of_others(base, tmp_path, shortened):
     class Pooled(nn.Linear):
         def forward(self, x):
@@ -227,6 +233,7 @@ def test_an_export_holds_no_samples_paths_or_weights_of_others(base, tmp_path, s
         assert weight.untyped_storage().nbytes() == weight.nbytes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("failure", "allowed"), [(OSError(28, "No space left on device"), 2),
                                                   (KeyboardInterrupt(), 0)])
 def test_an_export_is_whole_or_absent(failure, allowed, whole, tmp_path, monkeypatch):
@@ -245,6 +252,7 @@ def test_an_export_is_whole_or_absent(failure, allowed, whole, tmp_path, monkeyp
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 def test_of_two_exports_to_one_folder_the_first_stays(whole, tmp_path, monkeypatch, refused):
     def other_export_finishes(path, content, write_new=save_model.write_new):
         (tmp_path / "model").mkdir(exist_ok=True)
