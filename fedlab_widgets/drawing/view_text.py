@@ -123,8 +123,8 @@ def _images_said(view: View) -> str:
 
 
 def _points_said(view: View) -> str:
-    return (f"{sum(map(len, view.values[1:])):,} points in colour, over {len(view.values[0]):,} {view.labels[0]} ones "
-            "in pale grey")
+    behind = f", over {len(view.values[0]):,} {view.labels[0]} ones in pale grey" if view.values[0] else ""
+    return f"{sum(map(len, view.values[1:])):,} points in colour{behind}"
 
 
 SENTENCES = {"text": _text_said, "images": _images_said, "sheets": _images_said, "points": _points_said,
@@ -172,7 +172,8 @@ def frame(view: View) -> list[tuple[float, float]]:
     >>> frame(View("points", "", "", values=([[0, 1], [10, 1]],)))
     [(-1.5, 11.5), (0.85, 1.15)]
     """
-    ends = [(min(axis), max(axis)) for axis in zip(*view.values[0], strict=True)]
+    points = view.values[0] or [point for others in view.values for point in others]   # real samples may be withheld
+    ends = [(min(axis), max(axis)) for axis in zip(*points, strict=True)]
     return [(low - 0.15 * (high - low or 1), high + 0.15 * (high - low or 1)) for low, high in ends]
 
 

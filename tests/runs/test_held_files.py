@@ -25,7 +25,8 @@ def hold(monkeypatch):
                 raise PermissionError(13, "Access is denied", str(path))
 
         monkeypatch.setattr(files, "os", SimpleNamespace(
-            name="nt", fsync=os.fsync, replace=lambda draft, path: check(path) or os.replace(draft, path)))
+            name="nt", fsync=os.fsync, replace=lambda draft, path: check(path) or os.replace(draft, path),
+            open=lambda path, *how: check(path) or os.open(path, *how)))
         monkeypatch.setattr(Path, "open", lambda path, *a, plain=Path.open, **k: check(path) or plain(path, *a, **k))
         return left
     return start

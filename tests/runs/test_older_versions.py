@@ -97,6 +97,8 @@ def built(code, names):
 
 
 def with_former_default(e):
+    if dict(e.task).get("keep_rows", False) is None:
+        e = e.changed(task=e.task.model_copy(update={"keep_rows": True}))
     if "local.epochs" in e.automatic:
         e = e.changed(**{"local.epochs": 1})
     if e.local.corrections == (fl.ControlVariate(),):

@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
@@ -141,6 +142,20 @@ def test_plots_show_real_samples_only_on_request(recipe, view):
     tasks = fl.from_arrays(X, Y), fl.from_arrays(X, Y, keep_rows=True)
     runs = [fl.run(fl.recipe(recipe).changed(task=task, partition=fl.IID(clients=2), rounds=1)) for task in tasks]
     assert [len(run.views[view][-1][1].values[0]) for run in runs] == [0, 24]
+    assert "<svg" in runs[0]._repr_html_() and len(runs[0].figure(view).data)
+
+
+@pytest.mark.slow
+def test_the_record_of_a_task_in_the_plane_has_its_points_only_on_request():
+    class Plane(Own):
+        keep_rows: bool = False
+
+        def load(self):
+            data = super().load()
+            return replace(data, x=data.x[:, :2], test_x=data.test_x[:, :2], window=3.0)
+
+    starts = [next(fl.stream(experiment(Plane(keep_rows=keep)))) for keep in (False, True)]
+    assert [bool(start.clients[0]["points"]) for start in starts] == [False, True]
 
 
 @pytest.mark.slow

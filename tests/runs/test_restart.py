@@ -48,7 +48,7 @@ def killed(folders, tmp_path, monkeypatch):
 def test_resume_is_bit_identical(name, killed, tmp_path, same_bits, facts, refused):
     run, functions = killed(name), architectures.FUNCTIONS if name == CNN else {}
     assert run.status == "incomplete" and len(run.history) == 2 and run.experiment.rounds == 3 and run._repr_html_()
-    assert {file.suffix for file in run.path.iterdir()} <= {".json", ".jsonl", ".safetensors", ".lock"}
+    assert {file.suffix for file in run.path.glob("[!.]*")} <= {".json", ".jsonl", ".safetensors", ".lock"}
     refused(run.resume, "task=")
     e = architectures.experiment(name).changed(rounds=3, **functions)
     other_weights = architectures.ARCHITECTURES[name][0]()

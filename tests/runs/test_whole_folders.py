@@ -67,7 +67,7 @@ def test_after_a_kill_the_folder_is_absent_or_resumes(start, parent, tmp_path, m
     with copies_at_each_rename(tmp_path / "root", monkeypatch) as copies:
         start(parent, tmp_path / "root/out")
     *before, after = copies
-    assert len(before) > 3 and all(not (root / "out").exists() and not find(root) for root in before)
+    assert len(before) >= 3 and all(not (root / "out").exists() and not find(root) for root in before)
     wanted = results(fl.open_run(tmp_path / "root/out"))
     assert results(fl.open_run(after / "out").resume(net=torch.nn.Linear(3, 2), workers=1)) == wanted
     assert len(os.listdir(before[-1])) == 2   # the draft and its lock

@@ -41,6 +41,8 @@ def points(plan: Plan, client: int) -> list[list[float]]:
     """Some of the rows that a client learns from: [across, down, label], places from 0 to 1 within the picture."""
     shards, window = plan.world.shards, plan.world.data.window
     assert window is not None   # of the clients drawn
+    if not plan.experiment.task._may_record_samples:
+        return []
     first = int(shards.offsets[client])
     some = slice(first, first + min(int(shards.train[client]), POINTS))
     place = 0.5 + shards.x[some].cpu().double() * torch.tensor([0.5, -0.5]) / window

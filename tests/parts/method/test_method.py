@@ -52,7 +52,7 @@ SIZE = 8 * sum(p.numel() for p in net().parameters())
 
 def experiment(local, **changes):
     x, y = digits()
-    task = fl.from_datasets(TensorDataset(x[:160], y[:160]), test=TensorDataset(x[160:], y[160:]))
+    task = fl.from_datasets(TensorDataset(x[:160], y[:160]), test=TensorDataset(x[160:], y[160:]), keep_rows=True)
     return fl.Experiment(**{"task": task, "net": net(), "partition": CLIENTS, "local": local, "rounds": 3,
                             "precision": "float64", "evaluate": fl.Evaluation(validation=0)} | changes)
 

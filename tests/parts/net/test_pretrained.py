@@ -2,6 +2,7 @@
 
 import copy
 import json
+import os
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -239,6 +240,7 @@ def test_only_data_that_may_be_kept_reach_the_disk(files, tmp_path):
     cpu_world(experiment(fl.from_datasets([*zip(x + 1, y, strict=True)]), net))
     assert not (tmp_path / "cache").exists()
     cpu_world(experiment(fl.from_arrays(x, y), net))
+    assert os.name != "posix" or not (tmp_path / "cache" / "features").stat().st_mode & 0o077
     assert fl.clear_features() > 20 * 16 * 4 and not [*(tmp_path / "cache" / "features").iterdir()]
 
 

@@ -221,7 +221,7 @@ class Lazy(Dataset):
 @each_setting
 def test_a_lazy_dataset_gives_the_same_run(go, partition, method):
     (x, y), e = digits(), experiment(method, partition=partition, net=net(norm=True))
-    lazy = e.changed(task=fl.from_datasets(Lazy(x[:160], y[:160]), test=Lazy(x[160:], y[160:])))
+    lazy = e.changed(task=fl.from_datasets(Lazy(x[:160], y[:160]), test=Lazy(x[160:], y[160:]), keep_rows=True))
     assert not isinstance(cpu_world(lazy).shards.x, torch.Tensor)
     same(first := go(e), second := go(lazy))
     assert first.history.loss.tolist() == pytest.approx(second.history.loss.tolist())
