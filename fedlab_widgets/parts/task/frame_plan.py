@@ -26,6 +26,7 @@ from ...readers.samples.sample_keys import is_given, spelling_notes
 from ...readers.tables import client_tables, party_tables, role_columns, table_schema
 from ...readers.tables.frame_columns import Kind, Values, counts_rows, gaps_of, kind_of, learnt_of, values_of
 from ...readers.tables.frame_report import FrameReport
+from ...readers.tables.person_columns import identifies_persons
 from ...readers.tables.role_columns import UsedRows, column_named
 from ...readers.tables.scale_check import mismatches_by_source
 from ...readers.tables.split_column import split_column
@@ -40,6 +41,7 @@ if TYPE_CHECKING:
 MOST_LABELS = 50
 FEWEST_ROWS = 10
 SPLIT_BY = ("split_by_time", "split_by_id")
+PERSONAL = "it seems to identify persons (to keep it, pass include=[{!r}], or untick it in the lab)"
 FEATURE_BYTES = 8  # a float32 in the task, and another once it is split for a run
 
 
@@ -68,6 +70,7 @@ class Plan:
     bounds_tails: bool = True  # in regression; versions up to 0.7 did not
     all_rows: AllRows | None = None  # None ignores the rows that are left out, as earlier versions did
     validation_rows: pd.DataFrame | None = None  # those that a mask selects, indexed by position; they are not `used`
+    omits_persons: bool = False  # whether columns were left out for identifying persons
 
     @cached_property
     def schema(self) -> dict:
@@ -110,6 +113,8 @@ def plan(
     test: Any = None,
     unlabelled: Any = None,
     validation: Any = 0.2,
+    include: Sequence = (),
+    keeps_persons: bool = False,  # as versions up to 0.9 did
     **split_by: Any,
 ) -> Plan:
     """All that `from_frame` decides before it makes features. Raises BadInput."""
@@ -119,7 +124,7 @@ def plan(
     frame = table.frame
     if missing not in ("category", "drop"):
         raise BadInput(f'missing = {missing!r} must be "category" or "drop"')
-    exclude = [column_named(table, "exclude", name) for name in ([exclude] if isinstance(exclude, str) else exclude)]
+    exclude, include = _columns(table, "exclude", exclude), _columns(table, "include", include)
     outcomes = role_columns.target_columns(table, "outcome", outcome)
     roles = _roles(
         table, outcomes, sensitive, table.client if client is None and table.client not in exclude else client
@@ -140,7 +145,13 @@ def plan(
         own_test, never = mask, {*never, split}
         if split == client and all(map(splits.is_split, frame[split].dropna().unique())):
             client = roles["client"] = None
-    others = [name for name in frame.columns if name not in never]
+    if taken_names := [name for name in include if name in never]:
+        raise BadInput(
+            f"include names {taken_names[0]!r}, which is excluded or has a role, such as the outcome, the client or "
+            "the ID, so it cannot be a feature; name it only once"
+        )
+    personal = [] if keeps_persons else [name for name in personal_columns(table) if name not in {*never, *include}]
+    others = [name for name in frame.columns if name not in never and name not in personal]
 
     kind = role_columns.kind_of_targets(frame[outcomes], "outcome", kind) if outcomes else "other"
     has_classes = kind != "regression" and len(outcomes) == 1
@@ -192,7 +203,7 @@ def plan(
     if len(outcomes) > 1:
         y = Values(role_columns.as_numbers(rows[outcomes]), np.arange(len(rows)))
 
-    kinds, unused = _feature_columns(table, rows, others)
+    kinds, unused = _feature_columns(table, rows, others, include, personal)
     lacks_features = (np.any if missing == "drop" else np.all)([gaps[name] for name in kinds], axis=0)
     spare = splittable & no_label & ~lacks_features & ~gaps.get(client, np.False_)
     all_rows = AllRows(columns, dict(by), splittable & ~no_label, spare, frame[spare])
@@ -242,6 +253,7 @@ def plan(
         outcomes=tuple(outcomes) if len(outcomes) > 1 else (),
         all_rows=all_rows,
         validation_rows=validation_rows,
+        omits_persons=bool(personal),
     )
 
 
@@ -258,6 +270,17 @@ def total_row(outcome: Any, y: Values) -> Iterator[str]:
     """A spreadsheet's total would dominate a regression."""
     if y.different.dtype.kind in "if" and len(y.different) > 3 and np.isclose(2 * y.each[-1], y.each.sum(), rtol=1e-4):
         yield f"the last value of {outcome!r} is the sum of all others: if that row is a total, delete it"
+
+
+def _columns(table: Table, argument: str, names: Sequence[Any]) -> list[Any]:
+    return [column_named(table, argument, name) for name in ([names] if isinstance(names, str) else names)]
+
+
+def personal_columns(table: Table) -> Iterator[Any]:
+    """The columns that identify persons, apart from those that merely number the rows."""
+    for name, column in table.frame.items():
+        if identifies_persons(column) and not (name in table.row_numbers or counts_rows(column)):
+            yield name
 
 
 def _roles(table: Table, outcomes: Sequence[Any], sensitive: Any, client: Any) -> dict[str, Any]:
@@ -286,13 +309,16 @@ def check_count(used: UsedRows, table: Table) -> None:
         raise BadInput("; ".join([problem, *reasons, *table.notes]))
 
 
-def _feature_columns(table: Table, rows: pd.DataFrame, names: Sequence[Any]) -> tuple[dict[Any, Kind], dict[str, str]]:
+def _feature_columns(
+    table: Table, rows: pd.DataFrame, names: Sequence[Any], include: Sequence[Any], personal: Sequence[Any]
+) -> tuple[dict[Any, Kind], dict[str, str]]:
     """The kinds of the columns that make features, and why the others make none. Raises BadInput."""
-    found, refused = {}, {}
+    found, refused = {name: Kind("text", useless=PERSONAL.format(name)) for name in personal}, {}
     for name in names:
         column = rows[name]
         try:
             is_numbering = name in table.row_numbers or column.dtype.kind in table.ID_KINDS and counts_rows(column)
+            is_numbering = is_numbering and name not in include
             found[name] = Kind("number", useless="it numbers the rows") if is_numbering else kind_of(column)
         except BadInput as error:
             refused[name] = error
@@ -306,7 +332,8 @@ def _feature_columns(table: Table, rows: pd.DataFrame, names: Sequence[Any]) -> 
     kinds = {name: kind for name, kind in found.items() if not kind.useless}
     widths = {name: len(kind.features) for name, kind in kinds.items()}
     if not (features := sum(widths.values())):
-        raise BadInput("no feature columns are left; exclude fewer columns")
+        fix = f", or keep one that seems to identify persons with include={[*personal]}" if personal else ""
+        raise BadInput(f"no feature columns are left; exclude fewer columns{fix}")
     widest = [f"{name!r} makes {widths[name]}" for name in sorted(widths, key=lambda name: -widths[name])[:3]]
     work = f"training on {len(rows):,} rows of {features:,} features"
     require_memory(FEATURE_BYTES * len(rows) * features, work, f"use fewer rows, or exclude columns: {listed(widest)}")

@@ -15,10 +15,7 @@ from .splitting import Splitting
 
 TIMES = {"time", "timestamp", "ts", "date", "datetime", "year", "quarter", "period"}
 CYCLES = {"month", "week", "day", "hour"}  # times only if they never start again
-ENTITY = re.compile(
-    r"(?i)(patient|subject|participant|person|user|customer|household|speaker|device|session|account)"
-    r"[\W_]*(id|no|nr|nbr|number|name|key)?"
-)
+ENTITY = re.compile(r"(?i)(household|speaker|device|session|account)[\W_]*(id|no|nr|nbr|number|name|key)?")
 PROBED = 2048  # samples and features that are looked at, once the data are suspect
 
 
@@ -76,11 +73,12 @@ def _column_signs(frame: Any) -> Iterator[tuple[str, str, str]]:
     import pandas as pd
 
     from ..tables.frame_columns import words_in  # loads the table readers, which arrays do not need
+    from ..tables.person_columns import identifies_persons
 
     if isinstance(frame.index, (pd.DatetimeIndex, pd.PeriodIndex)) and _is_ordered(frame.index):
         yield "the index holds ordered times", "split_by_time", "frame.index"
     for name, column in frame.items():
-        words, entity = words_in(name), ENTITY.fullmatch(str(name))
+        words, entity = words_in(name), ENTITY.fullmatch(str(name)) or identifies_persons(column)
         fewest = 10 if entity else max(20, len(column) ** 0.5)  # with fewer values, type_id is a category
         with suppress(TypeError):  # an excluded column may hold lists
             timed = column.dtype.kind == "M" or words & TIMES or words & CYCLES and column.is_monotonic_increasing

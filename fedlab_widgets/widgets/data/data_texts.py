@@ -58,8 +58,8 @@ WORDS = {
         "hospital: each hospital becomes one client.",
         "Choose none: the rows are then split by the partition in the settings."),
     "excluded columns": Word(
-        "Ticked columns are not used as features. Columns that look like IDs are preselected, because a model would "
-        "memorise them.",
+        "Ticked columns are not used as features. Columns that look like persons' names or like IDs are preselected, "
+        "because a model would memorise them and an export would list them.",
         "patient_id, name, or a date as text.",
         "Exclude a proxy of the sensitive attribute, and compare the two runs."),
     "missing values": Word(

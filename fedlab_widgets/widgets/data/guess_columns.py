@@ -8,6 +8,7 @@ from ...core.errors import BadInput
 from ...disparity.pid import MOST_GROUPS
 from ...parts.task.frame_plan import MOST_LABELS
 from ...readers.tables.frame_columns import counts_rows, kind_of, values_of, words_in
+from ...readers.tables.person_columns import identifies_persons
 from ...readers.tables.table import Table
 
 if TYPE_CHECKING:
@@ -66,8 +67,8 @@ def outcomes(table: Table, name) -> list:
 
 
 def to_leave_out(frame: pd.DataFrame) -> list:
-    """Columns that look like IDs, and those that cannot become features."""
-    return [c for c in frame.columns if _is_id(frame[c])]
+    """Columns that look like names or IDs, and those that cannot become features."""
+    return [c for c in frame.columns if identifies_persons(frame[c]) or _is_id(frame[c])]
 
 
 def _is_id(column: pd.Series) -> bool:

@@ -18,7 +18,7 @@ from ...parts.partition.base import Partition
 from ...parts.partition.natural import Natural
 from ...parts.task.arrays import Arrays
 from ...parts.task.frame import from_table, made_by
-from ...parts.task.frame_plan import plan
+from ...parts.task.frame_plan import personal_columns, plan
 from ...parts.task.interactions import from_interactions
 from ...parts.task.origin import read_from
 from ...readers.features import TEXT_BACKBONE
@@ -71,6 +71,8 @@ class YourFile(w.VBox):
         self.keep = w.Checkbox(False, description="Keep a copy of the data in the run folder", indent=False,
                                layout=wide)
         self.leave_out: dict[object, w.Checkbox] = {}
+        self._suggested: list[object] = []   # ticked at first, so unticking one includes it
+        self._personal: list[object] = []   # those of them that the reader leaves out by itself, and reports
         self._boxes = w.Box(layout=wide).add_class("fl-columns")
         columns = w.Box([w.Label("Exclude"), self._boxes], layout=wide).add_class("fl-out")
         self.counts, self.status = w.HTML(layout=wide), Status(layout=wide)
@@ -186,9 +188,13 @@ class YourFile(w.VBox):
             target["kind"] = self.kind.value
         files = self.chooser.table.client   # unless it is excluded, it names the clients
         unused = [files] if files is not None and chosen(self.client) is None else []
-        return {"outcome": chosen(self.outcome), **target, **dict(self.split.value),
+        split = dict(self.split.value)
+        taken = (chosen(self.outcome), chosen(self.sensitive), chosen(self.client), split.get("split_by_id"))
+        ticked = [c for c, box in self.leave_out.items() if box.value and c not in self._personal]
+        unticked = tuple(c for c in self._suggested if not self.leave_out[c].value and c not in taken)
+        return {"outcome": chosen(self.outcome), **target, **split, **({"include": unticked} if unticked else {}),
                 "sensitive": chosen(self.sensitive), "client": chosen(self.client), "missing": self.missing.value,
-                "exclude": (*(c for c, box in self.leave_out.items() if box.value), *unused)}
+                "exclude": (*ticked, *unused)}
 
     def _read(self, frame, name: str) -> None:
         """Offer the columns of a new table, with guesses of the sensitive attribute and the client column."""
@@ -204,7 +210,8 @@ class YourFile(w.VBox):
             self.outcome.value = UNCHOSEN
             self.kind.value = "classification"
             offer_splits(self.split, frame.columns)
-            suggested = set(guess_columns.to_leave_out(frame))
+            self._suggested = suggested = [c for c in guess_columns.to_leave_out(frame) if c != files]
+            self._personal = [*personal_columns(self.chooser.table)]
             old = tuple(self.leave_out.values())
             self.leave_out = {c: w.Checkbox(c in suggested, description=str(c), indent=False, layout=self.wide)
                               for c in frame.columns if c != files}
