@@ -27,7 +27,7 @@ class Federation:
     Attributes:
         count: The number of clients.
         ids: The clients that are described.
-        sizes: Their numbers of samples, held-out ones included.
+        sizes: Their numbers of samples, held-out ones included; all 0 if they are not disclosed.
         names: Their names, if the data have any.
         labels: Their label mix; None without classes.
         groups: Their group mix; None without a sensitive attribute.

@@ -42,7 +42,7 @@ class Layout:
         self.crowded = len(f.ids) > FEW
         self._mixes = [] if f.form == "vertical" else shares(f)
         self._bars_height = sum(mix.thickness + 2 for mix in self._mixes)
-        self._largest = max([1, *f.sizes])
+        self._largest = max([0, *f.sizes])
         key, height = mix_key(self._mixes)
         self.backdrop = placed(14j, key)
         self._top, self._bottom = 9.0 + height, HEIGHT - 44.0
@@ -66,7 +66,8 @@ class Layout:
 
     def _seat(self, index: int, at: complex, largest: float) -> float:
         f = self._federation
-        radius = max(largest * math.sqrt(f.sizes[index] / self._largest), min(3.0, largest / 3), 1.3)
+        share = f.sizes[index] / self._largest if self._largest else 1
+        radius = max(largest * math.sqrt(share), min(3.0, largest / 3), 1.3)
         self.at[f.ids[index]], self.radius[f.ids[index]] = at, radius
         return radius
 

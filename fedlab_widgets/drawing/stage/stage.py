@@ -97,8 +97,9 @@ class Stage:
 
     @cached_property
     def _sizes(self) -> str:
-        sizes = dict(zip(self.federation.ids, self.federation.sizes, strict=True))
-        return "".join(text(slot.at, numerals(f"{sizes[i]:,}"), f"soft {slot.align}", client=i, room=slot.room)
+        f = self.federation
+        sizes = dict(zip(f.ids, (f"{size:,}" for size in f.sizes) if any(f.sizes) else "–" * len(f.ids), strict=True))
+        return "".join(text(slot.at, numerals(sizes[i]), f"soft {slot.align}", client=i, room=slot.room)
                        for i, slot in self._layout.slots.items())
 
     def _results(self, results: Mapping[int, tuple[str, bool]]) -> str:
@@ -162,7 +163,7 @@ class Stage:
         f = self.federation
         excluded = path("M-4 0H4", "ink line") if self._layout.crowded else path(disc(0, 5.6), "faint line dashed")
         entries = (
-            (f.ids and f.form != "vertical", path(disc(0, 6), "honest"), translate("area: samples")),
+            (any(f.sizes) and f.form != "vertical", path(disc(0, 6), "honest"), translate("area: samples")),
             (self._included - active, path(disc(0, 5.5), "faint hollow"), translate("absent")),
             (f.excluded - active, excluded, translate("excluded")),
             (f.malicious, path(triangle(0, 6), "attacker"), translate("malicious")),

@@ -24,8 +24,9 @@ def descriptions(f: Federation) -> list[str]:
         facts = [[", ".join(shortened([*each[:8], "…"] if each[8:] else each, 30)) for each in f.columns]]
     if f.connections:
         facts.append([*map(connection, f.connections)])
-    return [f"{name}: " + ", ".join([translate("{n:,} samples", n=size), *more])
-            for name, size, *more in zip(names, f.sizes, *facts, strict=True)]
+    if any(f.sizes):
+        facts.insert(0, [translate("{n:,} samples", n=size) for size in f.sizes])
+    return [f"{name}: {', '.join(more)}" if more else name for name, *more in zip(names, *facts, strict=True)]
 
 
 def states(e: Exchange) -> dict[str, list[int]]:

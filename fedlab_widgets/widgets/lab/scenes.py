@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import time
+from collections.abc import Callable
 from dataclasses import replace
 from itertools import zip_longest
 from typing import Any
@@ -40,9 +41,13 @@ def within(scene: Scene, size: int) -> Scene:
 
 
 class Scenes:
-    """The scenes of one run. They are drawn on request, so a fast run does not wait for those of every round."""
+    """The scenes of one run. They are drawn on request, so a fast run does not wait for those of every round.
 
-    def __init__(self, e: Experiment) -> None:
+    `shown` returns what may be drawn of a federation.
+    """
+
+    def __init__(self, e: Experiment, shown: Callable[[Federation], Federation] = lambda whole: whole) -> None:
+        self._shown = shown
         self._history = FederationHistory(e)
         self._stage: tuple[Federation, Stage] | None = None
         self._rounds: list[int] = []   # those that the slider can show
@@ -78,5 +83,5 @@ class Scenes:
         if connections and len(connections) == federation.count:
             federation = replace(federation, connections=connections)
         if self._stage is None or self._stage[0] != federation:
-            self._stage = federation, Stage(federation)
+            self._stage = federation, Stage(self._shown(federation))
         return scene_of(self._stage[1], exchange)

@@ -76,6 +76,7 @@ def setting_menus(runs: Sequence[StoredRun], titles: Sequence[str]) -> list[Menu
 def _settings(e: Experiment) -> dict[str, Any]:
     """By dotted path. The task is one setting, because its spec may hold file paths and values from the data."""
     found = settings(json.loads(e.to_json()) | {"task": brief(e.task)})
+    found.pop("partition.names", None)   # they may be persons'
     return found if "attack" in found else {"attack": None, **found}
 
 

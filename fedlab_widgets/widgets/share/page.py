@@ -40,6 +40,7 @@ from ..state.history import MAX_RUNS
 from ..state.phase import Phase
 from ..state.run_changes import data, nearest, relation
 from ..state.run_names import chip_names
+from .disclosure import Disclosure, option_text
 from .findings import saved_findings
 from .menus import Menu, setting_menus, stated
 
@@ -82,9 +83,14 @@ def save_sweep(path: str | Path, sweep: Sweep, title: str = "") -> Path:
     """Save the runs of a sweep that have ended."""
     runs = [StoredRun(sweep.path / folder) for folder in sweep.data.get("folder", ())]
     path, labels = _checked(path, runs), [*sweep.summary().axes, slot_label("seed")]
-    menus = [Menu.of(axis, translate_label(label), [sweep.label(axis, value) for value in sweep.data[axis].tolist()])
-             for axis, label in zip([*sweep.axes, "seed"], labels, strict=True)]
-    return _save(path, runs, menus, title, sweep.statements)
+    menus, notes = [], [*sweep.statements]
+    for axis, label in zip([*sweep.axes, "seed"], labels, strict=True):
+        values = [sweep.label(axis, value) for value in sweep.data[axis].tolist()]
+        texts = {value: option_text(axis, value, run.experiment) for value, run in zip(values, runs, strict=True)}
+        menus.append(Menu.of(axis, translate_label(label), values, texts))
+        for value, text in texts.items():
+            notes = [note.replace(str(value), text) for note in notes]
+    return _save(path, runs, menus, title, notes)
 
 
 def _checked(path: str | Path, runs: Sequence[StoredRun]) -> Path:
@@ -105,6 +111,9 @@ def _save(path: Path, runs: Sequence[StoredRun], menus: Sequence[Menu], title: s
           chips: Selection | None = None) -> Path:
     """Write the page, with menus or else chips, and `notes` beneath the board."""
     chips = chips or Selection([], [], [])
+    disclosure = Disclosure(runs)
+    runs, names = disclosure.runs, [*map(disclosure.text, chips.names)]
+    menus = [menu._replace(options=[*map(disclosure.text, menu.options)]) for menu in menus]
     board = _Unconnected(all_runs=chips.all_runs)
     pool: dict[str, int] = {}
     traits = {name: getattr(board, name) for name in Board.class_own_traits(sync=True)
@@ -112,20 +121,21 @@ def _save(path: Path, runs: Sequence[StoredRun], menus: Sequence[Menu], title: s
     tasks = [data(run.experiment) for run in runs]
     recordings, sides = [], {}
     for i, run in enumerate(runs):
-        recordings.append(_recordings(board, run, i + 1, pool))
+        recordings.append(_recordings(board, run, i + 1, pool, disclosure))
         shown = board.runs()[0]
         if run.rows and shown.results:
             sides[i] = Side(Record(shown.made, shown.log), shown.results)
     if any(share_a_duration(one.record, other.record) for one, other in pairwise(sides.values())):
         traits["controls"] = {"axis": "time"}
     findings = saved_findings(sides, tasks, recordings, menus)
-    notes = [*notes, *_warnings(runs, chips.names), *_privacy_notes(runs)]
-    content = {"traits": traits, "notes": [without_folders(note) for note in notes],
+    notes = [*notes, *_warnings(runs, names), *_privacy_notes(runs)]
+    content = {"traits": traits, "notes": [without_folders(disclosure.text(note)) for note in notes],
                "menus": [menu._asdict() for menu in menus if len(menu.options) > 1],
                "runs": [{"data": tasks.index(task), "settings": stated(run.experiment), "rounds": len(run.rows),
                          "status": run.status, "criteria": recordings[i], "findings": findings[i],
                          **_relations(chips, i)} for i, (run, task) in enumerate(zip(runs, tasks, strict=True))],
-               "messages": list(pool), "names": chips.names, "styles": chips.styles, "selected": chips.selected}
+               "messages": list(pool), "names": names, "styles": chips.styles, "selected": chips.selected,
+               "hidesCounts": disclosure.hides_counts}
     html = _html(str(title or translate("Federated learning results")), content)
     try:
         write_whole(path, [html.encode(errors="replace")])
@@ -168,14 +178,15 @@ def _relations(chips: Selection, own: int) -> dict[str, Any]:
             "relations": {i: each._replace(text=without_folders(each.text))._asdict() for i, each in found.items()}}
 
 
-def _recordings(board: Board, run: StoredRun, number: int, pool: dict[str, int]) -> dict[str, list[int]]:
+def _recordings(board: Board, run: StoredRun, number: int, pool: dict[str, int],
+                disclosure: Disclosure) -> dict[str, list[int]]:
     """For each fairness criterion, the board's messages as indices into `pool`, which holds equal ones once.
 
     A method's own views are left out, because they may show samples or reconstructions, and so is an error's text.
     """
     e, events = run.experiment, list(once(run.events))
     start = next((event for event in events if isinstance(event, Started)), None)
-    shown = PlottedRun.begun(e, start) if start else PlottedRun.blank(e)
+    shown = disclosure.plotted(e, start) if start else PlottedRun.blank(e)
     shown.place = number
     for event in events:
         shown.hear(event)
@@ -183,6 +194,7 @@ def _recordings(board: Board, run: StoredRun, number: int, pool: dict[str, int])
     shown.about = ""   # the task's spec
     shown.marks = {round: without_folders(label) for round, label in shown.marks.items()}
     privacy = shown.add_privacy(events, [row["round"] for row in run.rows])
+    disclosure.round_epsilons(shown)
     phase = {"finished": Phase.DONE, "failed": Phase.FAILED}.get(run.status, Phase.STOPPED)
     found = {}
     for criterion in FairnessFeed(board).each_criterion():

@@ -18,7 +18,7 @@ function standInModel(traits, answer) {
   };
 }
 
-function showSavedPage(main, { traits, menus, runs, messages, notes, names, styles, selected }) {
+function showSavedPage(main, { traits, menus, runs, messages, notes, names, styles, selected, hidesCounts }) {
   sentences = traits.sentences;
   traits.inside = location.hash === "#updates";
   const everyRun = runs.map((_, i) => i), option = (menu, run) => menu.options[menu.chosen[run]];
@@ -110,7 +110,9 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, styl
     labelled(translate("Compare with"), against));
   main.append(...(menus.length ? [controls] : []), status, el, tag("footer", {}, settings, ...notes.map((note) => tag("p", {}, note)),
     tag("p", { class: "flp-holds" }, ...translated(
-      "This file holds settings; metrics and byte counts by round; the names of clients, groups, labels and parties' columns; each client's role, metrics and sample counts by label and group; and norms and projections of clients' updates, where recorded.",
+      "This file holds settings; metrics and byte counts by round; the names of groups, labels, parties' columns and clients that are not persons; each client's role and metrics; and norms and projections of clients' updates, where recorded.",
+      hidesCounts ? "It holds no counts of training samples." : "It also holds each client's sample counts by label and group.",
+      "Unless stated otherwise, its metrics are exact.",
       "Differential privacy does not cover these metrics, counts and projections.",
       "It holds no samples, model weights, reconstructions or generated output, and makes no network requests.",
       "Saved with FedLab Widgets.").map((sentence) => `${sentence} `))));
