@@ -225,6 +225,7 @@ def _split_table(data: Path, invited: Invitation, before: Membership | None, has
 def _create(folder: Path, name: str) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     folder.chmod(0o700)
+    write_whole(folder / ".gitignore", [b"*\n"])
     (folder / "approvals").mkdir()
     (folder / "models").mkdir()
     private, public = node_keys()

@@ -336,6 +336,7 @@ def _write_study(folder: Path, address: str, schema: Schema) -> Study:
             raise BadInput(f"folder = {str(folder)!r} holds other files; choose a new folder")
         folder.mkdir(parents=True, exist_ok=True)
         folder.chmod(0o700)
+        write_whole(folder / ".gitignore", [b"*\n"])
         for name, text in zip((KEY, CERTIFICATE), keys.certificate(host), strict=True):
             write_whole(folder / name, [text.encode()])
     study = Study(address=address, certificate=(folder / CERTIFICATE).read_text("utf-8"), table=schema)
