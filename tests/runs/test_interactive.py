@@ -10,9 +10,8 @@ from fedlab_widgets.engine.metrics.early_stopping import Monitor
 
 from ..engine.architectures import FUNCTIONS, experiment, mlp
 
-pytestmark = pytest.mark.slow
 
-
+@pytest.mark.slow
 def test_on_round_sees_metrics_model_and_updates_and_changes_nothing(tmp_path, same_bits):
     e, seen = experiment("batch norm and dropout"), []
 
@@ -33,6 +32,7 @@ def test_on_round_sees_metrics_model_and_updates_and_changes_nothing(tmp_path, s
     torch.testing.assert_close(stepped.updates, second.updates, atol=0, rtol=0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["return", "tensor", "stop", "raise", "break"])
 def test_a_stopped_run_has_a_checkpoint_and_resumes(way, six_rounds, whole, tmp_path, same_bits, facts):
     out, callbacks = tmp_path / "run", {"return": lambda r: r.round == 2, "stop": lambda r: r.round == 2 and r.stop(),
@@ -81,6 +81,7 @@ def test_early_stopping_keeps_the_best_model_and_survives_a_resume(tmp_path, fac
     assert len(run.resume(rounds=40).rows) >= best + 6
 
 
+@pytest.mark.slow
 def test_target_metric(six_rounds, whole, tmp_path, refused):
     run = fl.run(six_rounds.changed(**{"evaluate.target": whole.rows[2]["accuracy"]}), tmp_path / "run")
     assert len(run.rows) == 3 and "target" in run.reason and len(run.resume(rounds=6).rows) == 6
@@ -91,6 +92,7 @@ def test_target_metric(six_rounds, whole, tmp_path, refused):
     refused(lambda: list(fl.stream(e)), "mean_client", "validation")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [FUNCTIONS, {"local.schedule": "exponential", "server": fl.Momentum()}])
 def test_an_extended_run_equals_one_that_was_planned_longer(changes, tmp_path, same_bits):
     e = experiment("batch norm and dropout").changed(**changes)
@@ -101,6 +103,7 @@ def test_an_extended_run_equals_one_that_was_planned_longer(changes, tmp_path, s
     assert same_bits(run.resume().path, fl.run(e.changed(rounds=5), tmp_path / "long").path)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_epsilon_keeps_accumulating_at_the_same_noise(some, tmp_path, same_bits):
     e = some(privatise=fl.Gaussian(epsilon=3), aggregate=fl.Mean(weights="uniform", denominator="expected"),
@@ -122,6 +125,7 @@ def test_a_refused_extension_changes_nothing(some, tmp_path, refused):
     assert before == {file: file.read_bytes() for file in run.path.iterdir()}
 
 
+@pytest.mark.slow
 def test_a_module_edited_in_place_is_trained_and_earlier_runs_keep_theirs(tmp_path):
     model = mlp()
     e = experiment("mlp").changed(net=model)
@@ -131,6 +135,7 @@ def test_a_module_edited_in_place_is_trained_and_earlier_runs_keep_theirs(tmp_pa
     assert [type(run.model()[1]) for run in (first, second)] == [nn.Tanh, nn.ELU]
 
 
+@pytest.mark.slow
 def test_a_changed_variable_reaches_new_runs_and_is_noticed_by_old_ones(tmp_path, refused):
     width = 2
     e = experiment("mlp").changed(net=lambda: nn.Sequential(nn.Linear(6, width), nn.Linear(width, 3)))
@@ -140,6 +145,7 @@ def test_a_changed_variable_reaches_new_runs_and_is_noticed_by_old_ones(tmp_path
     refused(lambda: first.resume(rounds=3), "does not match")
 
 
+@pytest.mark.slow
 def test_a_run_finds_its_objects_as_long_as_the_experiment_lives(tmp_path):
     e = experiment("mlp")
     expected = fl.run(e, tmp_path / "run").tensor("model/0.bias")

@@ -19,8 +19,6 @@ from fedlab_widgets.runs.store.about import BY, About
 from fedlab_widgets.runs.store.run_folder import RunFolder
 from fedlab_widgets.runs.store.run_list import End, find, list_runs, titles
 
-pytestmark = pytest.mark.slow
-
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10))
 
 
@@ -35,6 +33,7 @@ def written(folder, name, by=None, **changes):
 
 # --- names ----------------------------------------------------------------------------------------------------------
 
+@pytest.mark.slow
 def test_names_say_what_differs_and_nothing_else():
     liars = {"attack": fl.SignFlip(liars=(1, 7))}
     assert names([spec(**liars), spec(**liars, aggregate=fl.Median())]) == ["mean", "median"]
@@ -44,6 +43,7 @@ def test_names_say_what_differs_and_nothing_else():
     assert names([spec(**{"local.lr": 0.5}), spec(**{"local.lr": 0.05})]) == ["learning rate 0.5", "learning rate 0.05"]
 
 
+@pytest.mark.slow
 def test_a_run_is_named_by_what_was_chosen_and_not_by_what_that_forced():
     plain = fl.Experiment()
     private = plain.changed(privatise=fl.Gaussian(epsilon=3.0), **{"partition.clients": 500},
@@ -56,6 +56,7 @@ def test_a_run_is_named_by_what_was_chosen_and_not_by_what_that_forced():
 ATTACK = {"attack": fl.SignFlip()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes, expected", [
     ([ATTACK], ["FedAvg"]), ([{"name": "mine"}], ["mine"]), ([{}, {}], ["FedAvg", "FedAvg (2)"]),
     ([ATTACK | {"aggregate": "krum"}, ATTACK, {"name": "fedavg-baseline"}], ["Krum", "Mean", "No attack"]),
@@ -75,6 +76,7 @@ def assert_distinct_and_short(experiments, language, most):
             assert len({*found}) == len(runs) and max(map(len, found)) <= most
 
 
+@pytest.mark.slow
 def test_short_names_are_distinct_and_fit():
     recipes = "fedavg", "fedprox", "krum", "dp-fedavg", "dp-fedavg-adaptive", "private-gsd", "private-gsd-adaptive"
     assert_distinct_and_short([*map(fl.recipe, recipes)], "de", 20)
@@ -87,6 +89,7 @@ def test_short_names_of_all_scenarios_and_recipes_are_distinct_and_fit(language,
     assert_distinct_and_short(every, language, most)
 
 
+@pytest.mark.slow
 def test_different_runs_have_different_names():
     every = [spec(**{"aggregate": rule, "attack": attack, "rounds": rounds, "seed": seed})
              for rule in (fl.Mean(), fl.Median(), fl.Krum()) for rounds in (10, 30) for seed in (0, 1)
@@ -96,12 +99,14 @@ def test_different_runs_have_different_names():
     assert found[0] == "mean, no attack, 10 rounds, seed 0"
 
 
+@pytest.mark.slow
 def test_recipes_go_by_their_names():
     recipes = [settings(json.loads(fl.recipe(name).to_json())) for name in ("fedavg", "scaffold", "krum")]
     assert names([*recipes, recipes[1] | {"rounds": 5}]) == ["fedavg", "scaffold, 50 rounds", "krum",
                                                              "scaffold, 5 rounds"]
 
 
+@pytest.mark.slow
 def test_what_differs_goes_by_the_paths_of_changed():
     assert differing([spec(), spec(**{"local.lr": 0.3, "local.correct": (fl.Proximal(),)})]) == [
         "local.lr", "local.correct"]
@@ -109,6 +114,7 @@ def test_what_differs_goes_by_the_paths_of_changed():
 
 # --- a list ---------------------------------------------------------------------------------------------------------
 
+@pytest.mark.slow
 def test_the_end_is_that_of_the_history(whole, half):
     for path, state in ((whole.path, "done"), (half, "stopped")):
         run, (listed,) = fl.open_run(path), find(path)
@@ -117,6 +123,7 @@ def test_the_end_is_that_of_the_history(whole, half):
         assert listed.end.megabytes == pytest.approx((run.history.bytes_up + run.history.bytes_down).sum() / 1e6)
 
 
+@pytest.mark.slow
 def test_the_last_reading_counts_where_later_rounds_were_not_read():
     lines = ['{"event":"Started","round":0}',
              '{"event":"RoundEnded","round":1,"seconds":0.5,"bytes_up":10,"bytes_down":20,"epsilon":null}',
@@ -129,6 +136,7 @@ def test_the_last_reading_counts_where_later_rounds_were_not_read():
     assert End.of(b"") == End() and End.of(b"torn") == End()
 
 
+@pytest.mark.slow
 def test_a_run_that_says_nothing_any_more_was_cut_off(half, tmp_path):
     record = half / "events.jsonl"
     record.write_bytes(record.read_bytes()[:record.read_bytes().rindex(b'{"event":"Stopped"')])
@@ -139,6 +147,7 @@ def test_a_run_that_says_nothing_any_more_was_cut_off(half, tmp_path):
     assert find(half)[0].state == "cut off"
 
 
+@pytest.mark.slow
 def test_newest_first_at_any_depth_without_links(tmp_path):
     written(tmp_path, "2024-01-01T10-00-00-fedavg")
     written(tmp_path, "sweep/2025-01-01T10-00-00-b/seed-1")
@@ -150,6 +159,7 @@ def test_newest_first_at_any_depth_without_links(tmp_path):
     assert titles(find(tmp_path)) == ["FedAvg (3)", "FedAvg (2)", "FedAvg"]
 
 
+@pytest.mark.slow
 def test_a_file_is_read_again_only_when_it_has_changed(tmp_path, monkeypatch):
     written(tmp_path, "one")
     find(tmp_path)
@@ -160,6 +170,7 @@ def test_a_file_is_read_again_only_when_it_has_changed(tmp_path, monkeypatch):
     assert find(tmp_path)[0].settings["rounds"] == 7
 
 
+@pytest.mark.slow
 def test_as_a_frame(tmp_path, whole, refused):
     shutil.copytree(whole.path, tmp_path / "a")
     written(tmp_path, "b", by="Ada", rounds=3)
@@ -175,6 +186,7 @@ def test_as_a_frame(tmp_path, whole, refused):
 
 # --- what people say ------------------------------------------------------------------------------------------------
 
+@pytest.mark.slow
 def test_whose_run_it_is_changes_no_number(six_rounds, tmp_path, monkeypatch, facts, whole):
     mine = fl.run(six_rounds, tmp_path / "mine", by="Ada  Lovelace", progress=False)
     assert mine.about.by == "Ada Lovelace" and mine.experiment == whole.experiment
@@ -185,6 +197,7 @@ def test_whose_run_it_is_changes_no_number(six_rounds, tmp_path, monkeypatch, fa
     assert written(tmp_path, "of nobody", by="").about().by == ""
 
 
+@pytest.mark.slow
 def test_words_are_kept_and_checked(tmp_path, refused):
     folder = written(tmp_path, "one", by="Ada")
     run = fl.open_run(folder.path)

@@ -14,12 +14,13 @@ from fedlab_widgets.engine.site_counts import count_noise
 from fedlab_widgets.readers.tables.declared_schema import SiteTable
 from fedlab_widgets.sites import site
 from fedlab_widgets.sites.messages import Request, pack, unpack
+from tests.marks import slow_except
 
 from .conftest import Direct
 from .test_consent import constant_noise
 from .test_worker import ask, small, update, zeros
 
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
+pytestmark = pytest.mark.filterwarnings("ignore")
 PUBLIC = {"moments", "far", "noisy", "validation"}
 UNITS = {"sample": None, "person": "patient"}
 
@@ -58,7 +59,7 @@ def test_no_other_row_moves(unit, tmp_path):
         assert all(map(set.issubset, after, before)) and sum(map(set.__ne__, after, before)) == 1
 
 
-@pytest.mark.parametrize("unit", UNITS)
+@pytest.mark.parametrize("unit", slow_except(UNITS, "person"))
 def test_all_that_leaves_moves_within_the_epsilon_of_the_ledger(unit, tmp_path, monkeypatch):
     def released(table, name):
         """Each release without its noise, in standard deviations of the noise that was drawn for it."""
@@ -101,6 +102,7 @@ def test_all_that_leaves_moves_within_the_epsilon_of_the_ledger(unit, tmp_path, 
         assert 0.97 * epsilon < get_epsilon_gaussian(1 / moved, 1e-5) <= 1.0001 * epsilon
 
 
+@pytest.mark.slow
 def test_a_site_checks_its_sizes_and_the_unit_of_its_budget(direct, tmp_path, refused):
     visits().to_csv("va.csv", index=False)
     files = {"va": tmp_path / "va.csv"}
@@ -114,6 +116,7 @@ def test_a_site_checks_its_sizes_and_the_unit_of_its_budget(direct, tmp_path, re
     refused(lambda: direct(files, schema_for("sample")), "epsilon", "patient")
 
 
+@pytest.mark.slow
 def test_persons_at_sites_train_and_count_as_in_the_preview(direct, tmp_path, monkeypatch):
     for name, table in visits().groupby(visits().patient < 25):
         table.to_csv(f"{name}.csv", index=False)

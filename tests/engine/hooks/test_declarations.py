@@ -8,8 +8,6 @@ from torch.nn.utils import parameters_to_vector
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded
 
-pytestmark = pytest.mark.slow
-
 BASE = {"task": fl.Digits(), "partition": fl.IID(clients=4), "net": fl.Logistic(), "local": fl.SGD(steps=1),
         "rounds": 2, "evaluate": fl.Evaluation(readings=(fl.Accuracy(),))}
 P = fl.Point
@@ -72,6 +70,7 @@ PLACES = {   # a built-in class, and the fields of an experiment that holds a su
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", PLACES)
 def test_stages_run_once_with_their_state_and_messages_in_every_slot(place):
     base, fields = PLACES[place]
@@ -79,6 +78,7 @@ def test_stages_run_once_with_their_state_and_messages_in_every_slot(place):
     assert [(r.columns()["counted"], r.bytes_by_kind["up"]["one"]) for r in rounds] == [(4, 16), (8, 16)]
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:the outer variable calls")
 def test_stages_of_an_oracle_run():
     calls = []
@@ -93,6 +93,7 @@ def test_the_state_of_a_nested_stage_survives_a_resume(tmp_path):
     assert fl.open_run(tmp_path / "run").resume(rounds=3, progress=False).history.counted.tolist() == [4, 8, 12]
 
 
+@pytest.mark.slow
 def test_an_outer_part_with_stages_of_its_own_cannot_hide_those_of_an_inner_one(refused):
     class Outer(fl.Mean):
         name = "outer"
@@ -105,11 +106,13 @@ def test_an_outer_part_with_stages_of_its_own_cannot_hide_those_of_an_inner_one(
         refused(lambda inner=inner: ended(experiment(aggregate=Outer(inner=inner))), inner.name, "nested")
 
 
+@pytest.mark.slow
 def test_a_stage_that_the_outer_part_passes_on_runs_once():
     outer = subclass(fl.Lockstep, stages=lambda self, e: self.sampler.stages(e))
     assert ended(experiment(schedule=outer(sampler=counting(fl.Full)())))[-1].columns()["counted"] == 8
 
 
+@pytest.mark.slow
 def test_a_model_may_mean_something_else_by_stages():
     class Deep(fl.Logistic):
         name = "deep"
@@ -136,6 +139,7 @@ def halfway(updates, **more):
     return fl.AggregationResult(updates.mean(0), rows=(updates + updates.mean(0)) / 2, **more)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wrap", [lambda rule: rule, lambda rule: fl.NormClipping(bound=1e6, then=rule)])
 def test_each_client_gets_its_own_result_and_pays_for_it(wrap, tmp_path):
     def weights(name, **fields):
@@ -150,6 +154,7 @@ def test_each_client_gets_its_own_result_and_pays_for_it(wrap, tmp_path):
     torch.testing.assert_close(found, alone.mean(0).expand(4, -1))
 
 
+@pytest.mark.slow
 def test_results_that_cannot_be_delivered_are_refused(refused):
     refused(lambda: ended(experiment(aggregate=returning(halfway)())), "OwnModels")
     refused(lambda: ended(experiment(aggregate=fl.Bucketing(then=returning(halfway)()), **GOSSIP)), "[4, 650]")
@@ -188,6 +193,7 @@ OFF = {
     "exclusion": {"aggregate": fl.Reputation(patience=0, beta=0.9), "attack": fl.SignFlip(liars=(0,)), "rounds": 3}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", [*EXACT, *OFF])
 def test_a_forecast_is_marked_unless_the_run_equals_it(case):
     e = experiment(**(EXACT | OFF)[case])

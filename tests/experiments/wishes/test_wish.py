@@ -16,7 +16,7 @@ from fedlab_widgets.experiments.paths import differences
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.wishes.numbers import number
 
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:Check the result of the request")]
+pytestmark = pytest.mark.filterwarnings("ignore:Check the result of the request")
 
 
 def wishes(file):
@@ -37,6 +37,7 @@ def no_language_model():
         yield
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [
     *IN_CI, *(pytest.param(name, marks=pytest.mark.release) for name in WISHES if name not in IN_CI)])
 def test_a_wish_is_read_exactly_and_every_change_is_said(name):
@@ -50,6 +51,7 @@ def test_a_wish_is_read_exactly_and_every_change_is_said(name):
     assert all(word.lower() in " ".join(found.unknown).lower() for word in case.get("unknown", ())), case["says"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text, changes", [
     ("fedprox with adam", {"method": fl.FedProx(), "local": fl.Adam()}),
     ("FedProx with DP-SGD", {"method": fl.FedProx(), "local": fl.PrivateSGD()}),
@@ -68,6 +70,7 @@ def test_a_method_does_not_take_the_privacy_away():
     assert fl.wish("fedrep", private).experiment == private   # it waits for a confirmation
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("text", "means"), {
     "clients 0, 2 and 7 are dishonest": {"attack": fl.SignFlip(liars=(0, 2, 7))},
     "sign flipping attack with scale 10 by three clients": {"attack": fl.SignFlip(liars=0.3, scale=10)},
@@ -86,6 +89,7 @@ def test_words_that_are_easily_misread(text, means):
     assert fl.wish(text).experiment == fl.Experiment().changed(**means)
 
 
+@pytest.mark.slow
 def test_each_change_has_the_words_that_asked_for_it():
     found = fl.wish("Fourty hospitals, epsilon 3, 2 lie, add coffee")
     assert {c.path: c.why for c in found.changes} == {
@@ -95,12 +99,14 @@ def test_each_change_has_the_words_that_asked_for_it():
     assert (found.unknown, found.notes) == (("coffee",), ("Read “Fourty” as “forty”.",))
 
 
+@pytest.mark.slow
 def test_of_two_values_for_one_setting_neither_is_set():
     found = fl.wish("krum, 7 rounds, median")
     assert (found.experiment, found.skipped) == (fl.Experiment(rounds=7), ("krum", "median"))
     assert found.choices[0].wish.experiment.aggregate == fl.Median()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("words", "value"), [
     ("two thousand five hundred", 2500), ("1,000", 1000), ("2k", 2000), ("zero point zero five", 0.05),
     ("three quarters", 0.75), ("7 per cent", 0.07), ("half a dozen", 6), ("five ten", 5), ("1e-3", 0.001)])
@@ -120,6 +126,7 @@ def test_every_part_of_a_recipe_by_its_slot_and_name():
             if cls not in map(type, parts_in(fl.wish(f"{cls.slot} {cls.name}").experiment))] == []
 
 
+@pytest.mark.slow
 def test_a_part_from_a_cell_and_its_field(monkeypatch):
     monkeypatch.setitem(_CATALOGUE, "aggregate", dict(_CATALOGUE["aggregate"]))
     monkeypatch.setattr("fedlab_widgets.core.spec.part.WATCHERS", ())
@@ -131,6 +138,7 @@ def test_a_part_from_a_cell_and_its_field(monkeypatch):
     assert fl.wish("the winsor rule with a tail mass of 30 %").experiment.aggregate == WinsorRule(tail_mass=0.3)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:with these changes, the recipe")
 def test_a_recipe_leaves_the_users_own_settings():
     start = fl.recipe("fedprox").changed(task="points", seed=4, **{"local.lr": 0.02})
@@ -144,6 +152,7 @@ def test_privacy_is_never_given_up_to_make_a_wish_fit():
         fl.wish("krum", fl.recipe("dp-fedavg"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("text", "said"), [
     (" ", "1 to 500 characters"), ("x" * 501, "1 to 500"), (None, "the request None"), ("0 rounds", "rounds = 0"),
     ("epsilon -1", "privatise.epsilon = -1"), ("twelve lie", "more than the 10 clients"), ("99 bits", "1 to 16"),
@@ -153,6 +162,7 @@ def test_bad_wishes(text, said):
         fl.wish(text)
 
 
+@pytest.mark.slow
 @settings(max_examples=12, deadline=None, derandomize=True)
 @given(st.lists(st.sampled_from(sorted({word for case in WISHES.values() for word in case["says"].split()}))
                 | st.text(max_size=3), min_size=1, max_size=8), st.sampled_from(sorted(BOOK)))

@@ -16,8 +16,6 @@ from fedlab_widgets.widgets.state.settings.main_controls import controls
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
 from fedlab_widgets.widgets.state.settings.settings import Settings
 
-pytestmark = pytest.mark.slow
-
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), rounds=2)
 COMBINABLE = {
     "method": "fedprox",
@@ -41,6 +39,7 @@ def chosen(start, *choices):
     return settings
 
 
+@pytest.mark.slow
 def test_a_method_keeps_the_aggregator_the_mitigation_and_the_compression():
     beside = {"aggregate": fl.Median(), "fairness": fl.Reweigh(), "encode": fl.TopK()}
     expected = fl.Experiment(method=fl.FedProx(), **beside)
@@ -49,6 +48,7 @@ def test_a_method_keeps_the_aggregator_the_mitigation_and_the_compression():
     assert chosen(fl.Experiment(**beside), ("method", "fedprox")).experiment == expected.changed(name="fedprox")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_the_order_of_the_clicks_does_not_matter(seed):
     draw = random.Random(seed)
@@ -63,6 +63,7 @@ def test_any_two_choices_commute():
         assert chosen(DIGITS, one, other).experiment == chosen(DIGITS, other, one).experiment, (one, other)
 
 
+@pytest.mark.slow
 def test_a_method_replaces_only_the_entry_that_it_defines():
     settings = chosen(DIGITS, ("aggregate", "median"), ("encode", "top_k"), ("method", "krum"))
     assert (settings.experiment.aggregate.name, settings.experiment.encode) == ("krum", fl.TopK())
@@ -70,6 +71,7 @@ def test_a_method_replaces_only_the_entry_that_it_defines():
     assert settings.experiment == DIGITS.changed(encode=fl.TopK(), aggregate=fl.Median())
 
 
+@pytest.mark.slow
 def test_excluded_clients_stay_few_and_leave_with_their_dataset():
     settings = Settings(DIGITS)
     set_role(settings, 3, "excluded")
@@ -82,6 +84,7 @@ def test_excluded_clients_stay_few_and_leave_with_their_dataset():
     assert settings.experiment.schedule.clients is None
 
 
+@pytest.mark.slow
 def test_an_example_leaves_with_its_dataset_and_the_users_choices_stay():
     for example in STARTS:
         settings = chosen(fl.Experiment(), ("encode", "top_k"))
@@ -93,6 +96,7 @@ def test_an_example_leaves_with_its_dataset_and_the_users_choices_stay():
         assert settings.experiment == expected.experiment, example.title
 
 
+@pytest.mark.slow
 def test_an_assigned_edit_is_a_choice_like_any_other():
     settings = chosen(DIGITS.changed(partition=fl.Dirichlet()), ("task", "points"))
     for changes in ({"rounds": 7}, {"aggregate": "median"}, {"net.hidden": (4,)}):
@@ -110,11 +114,13 @@ def test_privacy_is_never_dropped_for_a_method():
     assert settings.experiment.local.epsilon == 2 and "method" in settings.waiting
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("path", "value"), [("local.lr", 0.01), ("partition.clients", 5), ("server.lr", 0.5)])
 def test_a_number_is_no_side_effect_of_itself(path, value):
     assert choose(Settings(DIGITS.changed(local=fl.SGD(lr=0.1, epochs=1))), path, value) == ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["dp-sgd-local", "dp-fedavg"])
 @pytest.mark.parametrize("mechanism", ["private_sgd", "gaussian"])
 @pytest.mark.parametrize("epsilon", [0.5, 3])
@@ -133,6 +139,7 @@ def test_a_private_method_replaces_the_users_mechanism_until_it_leaves(method, m
     assert settings.experiment == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["dp-sgd-local", "dp-fedavg"])
 def test_edits_of_a_mechanism_stay_under_a_private_method_or_return_after_it(method):
     task = fl.from_arrays(np.eye(60), np.arange(60) % 2, split_by_id=np.arange(60) // 2)
@@ -146,6 +153,7 @@ def test_edits_of_a_mechanism_stay_under_a_private_method_or_return_after_it(met
     assert settings.experiment == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism", ["private_sgd", "gaussian"])
 def test_no_private_method_takes_the_users_epsilon_away(mechanism):
     start = chosen(DIGITS, ("privatise", mechanism), ("epsilon", 0.5))
@@ -155,6 +163,7 @@ def test_no_private_method_takes_the_users_epsilon_away(mechanism):
         assert 0.5 in [dict(part).get("epsilon") for part in parts_in(settings.experiment)], name
 
 
+@pytest.mark.slow
 def test_the_menus_that_a_method_has_set_return_to_the_users_entries():
     settings = chosen(fl.Experiment(), ("privatise", "private_sgd"), ("fairness", "reweigh"), ("aggregate", "median"))
     before = settings.experiment
@@ -164,11 +173,13 @@ def test_the_menus_that_a_method_has_set_return_to_the_users_entries():
     assert settings.experiment == before
 
 
+@pytest.mark.slow
 def test_a_method_announces_that_it_replaces_the_users_learning_rate():
     assert "0.2" in choose(chosen(DIGITS, ("local.lr", 0.02)), "method", "dp-sgd-local")
     assert choose(Settings(DIGITS), "method", "dp-sgd-local") == ""
 
 
+@pytest.mark.slow
 def test_a_way_out_for_a_method_does_not_make_its_parts_the_users_choices():
     settings = chosen(fl.Experiment(encode=fl.TopK()), ("privatise", "gaussian"))
     choose(settings, "method", "krum")
@@ -178,12 +189,14 @@ def test_a_way_out_for_a_method_does_not_make_its_parts_the_users_choices():
     assert settings.experiment == fl.Experiment(encode=fl.TopK())
 
 
+@pytest.mark.slow
 def test_a_number_that_returns_to_its_automatic_value_is_automatic_again():
     rate = DIGITS.local.lr
     assert chosen(DIGITS, ("local.lr", rate * 2), ("local.lr", rate)).experiment == DIGITS
     assert "local.lr" not in chosen(DIGITS, ("local.lr", rate)).experiment.automatic
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "protected, trusted, mechanism",
     [
@@ -210,6 +223,7 @@ def test_two_answers_choose_the_mechanism_in_either_order_and_leave_nothing_behi
     assert settings.experiment == start
 
 
+@pytest.mark.slow
 def test_another_trust_keeps_the_settings_of_dp_sgd_and_the_shares_follow_the_clients():
     start = DIGITS.changed(local=fl.SGD().private(epsilon=2, clip=1.5, secret_noise=True))
     settings = chosen(start, ("trust", "secure_sum"), ("clients", 20), ("participation", 50))
@@ -217,6 +231,7 @@ def test_another_trust_keeps_the_settings_of_dp_sgd_and_the_shares_follow_the_cl
     assert (local.shared_by, local.epsilon, local.clip, local.secret_noise) == (10, 2, 1.5, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trusted", ["server", "secure_sum"])
 @pytest.mark.parametrize(
     "key, value",
@@ -231,6 +246,7 @@ def test_the_first_way_out_of_shared_noise_is_own_noise_and_none_ends_privacy_si
     assert all("DP-SGD" in label for label, _ in others)
 
 
+@pytest.mark.slow
 def test_the_unit_is_the_last_answer_and_a_person_never_waits_as_a_sample():
     answers = [("protect", answer) for answer in ("person", "", "sample")]
     settings = Settings(DIGITS)
