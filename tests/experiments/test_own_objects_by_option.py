@@ -136,6 +136,7 @@ REFUSED = {
 READ_OPTIONS = ["none", "dp-sgd", "central dp", "ditto"]
 # By object and option: the readers that refuse the run.
 UNREADABLE = {("two models", option): ["export"] for option in READ_OPTIONS}
+UNREADABLE |= {("frame", option): ["export"] for option in ("dp-sgd", "central dp")}  # its scales come from the rows
 
 
 @pytest.fixture(autouse=True)
