@@ -75,7 +75,7 @@ _MOVED = {
     ("engine", "engine.execution"): "chunk_size executors hardware hook_seeds memory_check ray_connection ray_executor",
     ("engine", "engine.communication"): "declared_bytes fairness_exchange row_blocks transfers wire",
     ("engine", "engine.metrics"): "answers client_tests early_stopping evaluation personalised_tests scoring",
-    ("engine", "engine.privacy"): "privacy_record probes release_checks sample_isolation unit_caveats",
+    ("engine", "engine.privacy"): "privacy_record probes release_checks sample_isolation",
     ("engine", "engine.recording"):
         "effective_weights federation_record sample_signatures scoring_record update_recorder",
     ("engine", "engine.workers"): "ray_payload:payload",

@@ -118,8 +118,9 @@ class Evaluated(Event):
     client_tests: dict[str, list[Any]] | None = field(default=None, repr=False, compare=False)
     # The test samples of each class, and how many of them were predicted correctly.
     test_by_class: list[list[int]] | None = field(default=None, repr=False, compare=False)
+    secret_seed: int | None = field(default=None, repr=False)   # of the noise that a private evaluation adds to counts
     measured: ClassVar = ("client_tests", "test_by_class")
-    optional: ClassVar = ("gap_source", "group_counts", "group_sizes", "client_tests", "test_by_class")
+    optional: ClassVar = ("gap_source", "group_counts", "group_sizes", "client_tests", "test_by_class", "secret_seed")
 
 
 @dataclass(frozen=True)

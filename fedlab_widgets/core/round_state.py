@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -91,7 +91,7 @@ class Round:
             seed = stage.part and is_custom_class(stage.part) and not (
                 point.on_client or point is Point.RECEIVE or stage.calls_hook)
             with self.plan.seeded(f"stage {point.name} {index}", self.cohort.round, span.start if span else 0,
-                                  stage.part) if seed else nullcontext():
+                                  stage.part) if seed else nullcontext(), self._drawing(stage):
                 new = stage.function(value, RoundContext(self, stage, span or slice(None)))
             if value is not None and point not in (Point.SUM, Point.PREDICT):
                 _check(stage, value, new)
@@ -99,6 +99,9 @@ class Round:
             if point is Point.COHORT:
                 self.cohort = value
         return value
+
+    def _drawing(self, stage: Stage) -> AbstractContextManager[None]:
+        return self.plan.world._drawing_noise(is_custom_class(stage.part)) if _adds_noise(stage) else nullcontext()
 
     def ask(self, question: Question) -> Tensor:
         """The cohort's answers [C, ...] to a question about the weights that its clients will start from."""
@@ -278,8 +281,12 @@ class RoundContext:
         return (self.plan.meant if replayed else self.plan.space).split(updates)
 
     def keys(self, purpose: str) -> Tensor:
-        """One random key per client [C]: the same in every chunk and after a resume."""
-        return self.world.keys(purpose, self.round, self.cohort.ids)
+        """One random key per client [C]: the same in every chunk and after a resume.
+
+        A privacy mechanism gets `World.private_keys`, which under secret noise are new at every call.
+        """
+        keys = self.world.private_keys if _adds_noise(self._stage) else self.world.keys
+        return keys(purpose, self.round, self.cohort.ids)
 
     def send(self, kind: str, values: Tensor) -> None:
         """On clients: send values [C, ...] to the server beside the update, as the declared message `kind`."""
@@ -351,6 +358,10 @@ def _check(stage: Stage, value: Any, new: Any) -> None:
 def _described(value: Any) -> str:
     return f"a tensor {list(value.shape)}" if isinstance(value, Tensor) else (
         "None" if value is None else f"a {type(value).__name__}")
+
+
+def _adds_noise(stage: Stage) -> bool:
+    return stage.part is not None and stage.part.slot == "privatise"
 
 
 def _name(stage: Stage) -> str:

@@ -333,6 +333,7 @@ class Tables:
     by_client: list[float] | None = None     # the primary metric
     by_group: dict[str, float] | None = None
     noisy: bool = field(default=False, kw_only=True)   # whether the counts have privacy noise
+    secret_seed: int | None = field(default=None, kw_only=True)   # under secret noise, in place of `seed`
     gap_source: str = ""                     # the samples on which groups are compared: a `GapSource`
     group_counts: Tensor | None = None       # of those samples [groups, labels, predictions]; None for `counts.sum(0)`
     group_sizes: list[int] | None = None     # their number in each group, if there is `by_group`

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import threading
 import warnings
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Literal
@@ -24,7 +24,7 @@ from .fast.decoder import FusedDecoder
 from .fast.tracing import Traced, trace
 from .layout import Columns, Layout, converted_all, named_tensors, shallow_copy
 from .net_kinds import NetKinds
-from .random import rng, seeds
+from .random import noise, rng, secret, seeds
 from .types import Beside
 from .user_code.model_head import head_of
 from .user_code.module_copy import copy_module, first_changed
@@ -131,7 +131,7 @@ class World:
 
     @property
     def has_secret_noise(self) -> bool:
-        """Whether DP-SGD draws from a cryptographic generator, and not from the seed."""
+        """Whether privacy noise comes from the operating system, and not from the seed."""
         return self.asks_for_secrecy or self.task.at_sites
 
     def has(self, change: Change) -> bool:
@@ -141,6 +141,21 @@ class World:
     def keys(self, purpose: str, round: int, ids: Tensor | int) -> Tensor:
         """Random keys [C] for the clients `ids` in a round. They are the same on every machine and in every chunk."""
         return seeds.keys(self.seed, purpose, round, ids)
+
+    def private_keys(self, purpose: str, round: int, ids: Tensor | int) -> Tensor:
+        """Like `keys`, for what a privacy guarantee needs hidden. Under secret noise, every call gives new keys."""
+        keys = self.keys(purpose, round, ids)
+        return secret.keys(keys) if self.asks_for_secrecy else keys
+
+    @contextmanager
+    def _drawing_noise(self, by_user_code: bool = False) -> Iterator[None]:
+        """The context of a privacy mechanism's draws, in which these are secret if the run's noise is."""
+        with ExitStack() as stack:
+            if self.asks_for_secrecy:
+                stack.enter_context(noise.in_secret())
+            if self.asks_for_secrecy and by_user_code:
+                stack.enter_context(secret.generators(self.device))
+            yield
 
     def seeded(self, purpose: str, round: int, index: int) -> AbstractContextManager[rng.Scope]:
         """A context in which the model and the dataset draw reproducible random numbers."""

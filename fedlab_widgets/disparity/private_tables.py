@@ -79,7 +79,7 @@ class TableLedger:
                else "by the privacy loss distribution")
         return (f"Tables of counts were released {times}, each with Laplace noise of scale {1 / each:.3g} on every "
                 f"cell: epsilon = {each:.3g} per release, {spent} ({way}; neighbours: {self.relation} at one client). "
-                "This does not cover the model. The noise is seeded, so this is a simulation.")
+                "This does not cover the model.")
 
 
 @dataclass(frozen=True, eq=False)

@@ -22,7 +22,8 @@ from .plan import Plan, begin
 from .privacy.privacy_record import PrivacyRecord
 
 # These decide the model, the clients and their samples.
-FIXED = ("task", "net", "partition", "seed", "precision", "evaluate.validation", "evaluate.clients")
+FIXED = ("task", "net", "partition", "seed", "precision", "evaluate.validation", "evaluate.clients",
+         "evaluate.hash_split")
 ROWS = 16         # client states that are written at a time
 LARGEST = 2**32   # bytes of them
 
@@ -40,7 +41,7 @@ def check_settings(old: Experiment, new: Experiment) -> None:
     """Raise CannotContinue for the changes that can be refused without loading the data."""
     if old.task.at_sites:
         raise CannotContinue("real sites keep their state only for the experiment that they approved", "task")
-    if old.local.draws_secret_noise or new.local.draws_secret_noise:
+    if old._has_secret_noise or new._has_secret_noise:
         raise CannotContinue("a branch recomputes rounds, which secret noise rules out", "local")
     if old.local.protects_persons != new.local.protects_persons:
         raise CannotContinue("the trained model and its clients depend on {setting}", "local")

@@ -56,8 +56,9 @@ def _train_chunk(round: Round) -> ClientResults:
                                                     state.memory["local"].at_clients(ids)))
     local = plan.local_training
     train = cast(Stackable, local).train_stacked if world.stacking else partial(train_locally, local)
-    trained = train(world, start, cohort, mine, world.keys("training", cohort.round, ids), plan.tamper(cohort),
-                    round.stop)
+    # Removing a client renumbers the others. With known keys, their other batches would show that.
+    keys = world.private_keys("training", cohort.round, ids)
+    trained = train(world, start, cohort, mine, keys, plan.tamper(cohort), round.stop)
     round.start, round.trained = start, trained
     round.update("local", Memory(trained.own))
     blocks = dict(trained.extras)

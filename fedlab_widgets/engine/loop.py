@@ -113,7 +113,7 @@ class _Loop:
             last = Completed(state, ended, metrics, is_best, self.driver.uploads)
 
         # A checkpoint waits for the slow metrics, except under secret noise, where no round can be recomputed.
-        waits = self.background.pending and not self.experiment.local.draws_secret_noise
+        waits = self.background.pending and not self.driver.plan.world.asks_for_secrecy
         yield last, None if waits else state
         if self.driver.plan.world.has_secret_noise:
             yield from self.background.finish(state)

@@ -39,7 +39,8 @@ def resolve(e: Experiment, slot: str) -> Any:
 
 def automatic_values(e: Experiment) -> dict[str, float]:
     """By path, the numbers of the optimiser that are "auto"."""
-    return {path: value for path, value in auto_values(e.local.optimiser_in_force, "local.") if value is not None}
+    values = auto_values(e.local.optimiser_in_force, "local.")
+    return {path: value for path, value in values if isinstance(value, (int, float))}
 
 
 def automatic_changes(first: Experiment, second: Experiment) -> dict[str, tuple[float, float]]:

@@ -26,10 +26,19 @@ if TYPE_CHECKING:
 def privacy_problems(plan: Plan) -> Iterator[Problem]:
     """Why the reported epsilon would not hold."""
     e, ledger = plan.experiment, plan.ledger
+    yield from budget_problems(e)
     if ledger is None or ledger.noise_multiplier:
         yield from spec_problems(e)
     if ledger is not None and ledger.noise_multiplier:
         yield from withheld_sums(e, plan.world.clients, ledger)
+
+
+def budget_problems(e: Experiment) -> Iterator[Problem]:
+    """More rounds than the noise was calibrated for."""
+    planned = e.local.optimiser_in_force.rounds_of_budget(e.rounds)
+    if planned is not None and planned < e.rounds:
+        yield Problem(f"rounds = {e.rounds} would spend more than local.epsilon, which is the budget for {planned} "
+                      "rounds", "start a new run with local.budget_rounds = None", "rounds local.budget_rounds")
 
 
 def spec_problems(e: Experiment) -> Iterator[Problem]:

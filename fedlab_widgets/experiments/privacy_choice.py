@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from ..core.errors import BadInput
+from ..core.spec.auto import AUTO, as_written
 from ..core.spec.part import Part
 from ..parts.local.base import Local
 from ..parts.local.private_settings import with_noise, without_noise
@@ -54,8 +55,9 @@ def private_call(local: Local) -> str:
     plain = without_dp_sgd(local)
     if plain is None or local.holds_setting:
         return ""
-    usual = dict(with_noise(plain.optimiser_in_force, {})) | {"epsilon": None}
-    arguments = [f"{name}={value!r}" for name, value in local if value != usual[name]]
+    usual = dict(with_noise(plain.optimiser_in_force, {})) | {"epsilon": None, "unit": AUTO}
+    written = dict(local) | {"unit": as_written(local)["unit"]}
+    arguments = [f"{name}={value!r}" for name, value in written.items() if value != usual[name]]
     return f"{plain!r}.private({', '.join(arguments)})"
 
 

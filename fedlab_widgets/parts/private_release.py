@@ -13,7 +13,8 @@ from torch import Tensor
 from ..core.accounting.budget import Timing
 from ..core.errors import BadInput
 from ..core.messages import TransferLog
-from ..core.random import secret, seeds
+from ..core.random import secret
+from ..core.random.noise import normals
 from ..core.round_state import Question
 from ..core.types import Cohort, Memory, Reply, State, payload_bytes
 from ..core.world import World
@@ -53,7 +54,8 @@ def released(release: Release, plan: Plan, cohort: Cohort, ask: Callable[[Questi
         record_keys(_codec(plan), cohort, log)
     if not release.unit:
         return _total(release, plan, cohort, values).to(world.device, world.dtype)
-    sums = (_for_samples if release.unit == "sample" else _for_clients)(release, plan, cohort, values)
+    with world._drawing_noise():
+        sums = (_for_samples if release.unit == "sample" else _for_clients)(release, plan, cohort, values)
     return statistic.answers(world, sums)
 
 
@@ -101,10 +103,8 @@ def _for_samples(release: Release, plan: Plan, cohort: Cohort, values: Tensor) -
     if plan.world.protects_persons:
         sizes = plan.world.protected_counts[cohort.ids].double()
     noisy = values
-    if not plan.world.has_secret_noise:
-        noisy = values + noise * seeds.normals(_keys(release, plan, cohort, cohort.ids), values.shape[1], torch.float64)
-    elif len(cohort) and not plan.world.task.at_sites:   # real sites answer with `secret_sums`
-        noisy = values + noise * secret.normals(cohort.ids, values.shape[1], values)
+    if len(cohort) and not plan.world.task.at_sites:   # real sites answer with `secret_sums`
+        noisy = values + noise * normals(_keys(release, plan, cohort, cohort.ids), values.shape[1], values)
     if release.per_client:
         return Sums(noisy, noise, sizes)
     total = noisy.new_zeros(1, noisy.shape[1])
@@ -127,12 +127,12 @@ def _for_clients(release: Release, plan: Plan, cohort: Cohort, values: Tensor) -
         total = _masked_total(release, plan, cohort, means, shares)
     else:
         total = _total(release, plan, cohort, means)
-        total += noise * seeds.normals(_keys(release, plan, cohort, 0), count, torch.float64)
+        total += noise * normals(_keys(release, plan, cohort, 0), count, total)
     return Sums(total, noise, total.new_tensor([expected_weight(release, plan)]))
 
 
 def _keys(release: Release, plan: Plan, cohort: Cohort, ids: Tensor | int) -> Tensor:
-    return plan.world.keys(f"noise on {release.demand.name}", cohort.round, ids)
+    return plan.world.private_keys(f"noise on {release.demand.name}", cohort.round, ids)
 
 
 def _codec(plan: Plan) -> Any:

@@ -79,9 +79,9 @@ class Lineage:
             if state is None:
                 plan, executor = self.plan(1) if points else (plan, executor)
                 state = begin(plan)
-            if state.round < round and plan.experiment.local.draws_secret_noise:
-                raise BadInput(f"round {round} cannot be recomputed, because local.secret_noise = True; use the last "
-                               "round, or a run with seeded noise")
+            if state.round < round and plan.experiment._has_secret_noise:
+                raise BadInput(f"round {round} cannot be recomputed, because the run's noise is secret; use the last "
+                               "round, or a simulation with secret_noise=False")
             while state.round < round:
                 if state.round in points:
                     before, (plan, executor) = plan, self.plan(state.round + 1)

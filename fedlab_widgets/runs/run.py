@@ -605,7 +605,7 @@ class Run(StoredRun, MemberHints):
         GPU, or another version, device or chunk size recorded them, they are kept as they are, with a warning.
 
         Args:
-            rounds: A new total number of rounds. Epsilon keeps accumulating at the same noise level.
+            rounds: A new total number of rounds. A run with a target epsilon cannot be extended past its budget.
             on_round: As in `fl.run`, like `progress` and `stop`.
             strict: Whether an object that does not match the recorded one is an error or a warning.
             executor: Replaces the recorded setting, like `device`, `workers` and `chunk`.

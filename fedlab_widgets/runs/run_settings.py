@@ -81,6 +81,8 @@ def _privacy(plan: Plan) -> Settings:
     if plan.ledger:
         privacy["delta"] = plan.ledger.delta
         privacy["noise_multiplier"] = plan.ledger.noise_multiplier
+    if world.asks_for_secrecy:
+        privacy["secret_noise"] = True
     if world.protects_persons:
         privacy["persons"] = world.protected_counts.tolist()
     if world.shards.ids is not None:

@@ -140,8 +140,9 @@ def _results(folder: RunFolder, plan: Plan, state: State, executor: Executor, st
                 warnings.warn(place + event.text, stacklevel=stacklevel)
             elif isinstance(event, Completed):
                 privacy = PrivacyRecord(plan.experiment, seen)
-                result = RoundResult(plan, event, folder.path, privacy.caveats if private else ())
-                if private and plan.experiment.privatise is None and (guarantee := privacy.of_training()):
+                guarantee = privacy.of_training() if private else None
+                result = RoundResult(plan, event, folder.path, (guarantee or privacy).caveats if private else ())
+                if guarantee:
                     result.metrics["epsilon"] = guarantee.epsilon_after(result.round)
                 try:
                     yield result

@@ -9,7 +9,7 @@ from typing import Any
 from ..core.spec.part import Spec
 from ..core.text import listed
 from ..core.version import __version__
-from ..engine.privacy.unit_caveats import ranked_split
+from ..engine.privacy.planned_caveats import ranked_split
 from ..experiments.experiment import Experiment
 from ..experiments.paths import differences
 from ..readers.tables.declared_schema import SiteTable

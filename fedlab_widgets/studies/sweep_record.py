@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import math
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from functools import cache
 from typing import Any
@@ -14,17 +14,19 @@ from pydantic import BaseModel
 
 from ..compat.full_text import full_text
 from ..compat.sweep_versions import ORIGIN, Origin
+from ..core.errors import BadInput
 from ..core.notes import Note
-from ..core.spec.guarantee import Caveat, Guarantee
+from ..core.spec.guarantee import NOT_THE_MODEL, ONLY_SHARED, WITHOUT_NOISE, Caveat, Guarantee
 from ..drawing.chart import last_of
 from ..runs.notices import Notices, is_note
-from ..runs.privacy.privacy_guarantees import guarantee_notes
+from ..runs.privacy.privacy_guarantees import guarantee_notes, guarantees_of
 from ..runs.report.run_metrics import NO_METRICS, TOTALS, Metric, _curves, curve, final_values, guarantee
 from ..runs.run import Run
 from ..runs.store.folder_lock import write_shared
 from .compare import Comparison
 
 Read = Callable[[Run], Mapping[str, float]]   # more metrics of a finished run
+COVERAGE = {NOT_THE_MODEL, ONLY_SHARED, WITHOUT_NOISE}   # the caveats that are derived when a run is read
 FILE = "results-{}.json"   # beside the folder of a run
 ENDED = ("finished", "failed")
 SELECTED = "selected_round"
@@ -55,7 +57,7 @@ class RunRecord(BaseModel):
         finished, spent, history = run.status == "finished", guarantee(run), run.history
         last = _reported(run) if finished else {}
         notices = Notices(run.events)
-        caveats = [f"has a caveat on ε ({kind})" for kind in spent.caveat_kinds] if spent else []
+        caveats = _marks(spent.caveat_kinds if spent else ())
         row = {"status": run.status, "reason": run.reason, "notes": len(notices.all),
                "marks": (*notices.marks, *caveats), "warnings": _warnings(run), ORIGIN: Origin.of(run),
                **last, "round": len(history),
@@ -76,12 +78,30 @@ class RunRecord(BaseModel):
                 if run.status == "finished" and SELECTED not in record.row and run.selected_round:
                     # An earlier version recorded the last round.
                     record.row |= {name: value for name, value in _reported(run).items() if name not in TOTALS}
-                return record
+                return record._with_coverage(run)
         return cls.of(run)
+
+    def _with_coverage(self, run: Run) -> RunRecord:
+        """An earlier version recorded epsilon as if it covered every model."""
+        if self.privacy is None:
+            return self
+        kinds = {kind for kind, _ in self.privacy[3]}
+        with suppress(BadInput):   # a custom part that is not defined in this process
+            for spent in guarantees_of(run)[:1]:
+                missing = [each for each in spent.caveats if each.kind in COVERAGE - kinds]
+                self.privacy = (*self.privacy[:3], (*missing, *self.privacy[3]))
+                self.row["marks"] = (*self.row["marks"], *_marks(each.kind for each in missing))
+                if WITHOUT_NOISE in spent.caveat_kinds:
+                    self.row["epsilon"], self.curves["epsilon"] = math.inf, [*spent.by_round]
+        return self
 
     def store(self, run: Run) -> None:
         if os.access(run.path.parent, os.W_OK):   # a finished sweep may be repeated in a read-only folder
             write_shared(run.path.with_name(FILE.format(run.path.name)), as_json(self))
+
+
+def _marks(caveat_kinds: Iterable[str]) -> list[str]:
+    return [f"has a caveat on ε ({kind})" for kind in caveat_kinds]
 
 
 def _reported(run: Run) -> dict[str, Any]:

@@ -11,6 +11,7 @@ from ...core.random import seeds
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
+from ...core.spec.secrecy import secret_noise_field
 from ...core.types import Block, Memory, Space, Trained, View
 from ...parts.fairness.base import sends_statistics
 from ...parts.local.server_step import ServerStep
@@ -87,6 +88,7 @@ class LinUCB(ServerStep):
                            description="multiplier of the confidence bound that is added to an arm's estimate")
     fresh: bool = Field(True, description="let each silo also use its own users since the last synchronisation")
     corrected: bool = Field(True, description="size the regulariser lambda for the noise of all silos instead of one")
+    secret_noise: bool | None = secret_noise_field()
 
     @property
     def own_account(self):

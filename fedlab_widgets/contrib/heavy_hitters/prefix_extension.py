@@ -12,6 +12,7 @@ from ...core.random import seeds
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import OMIT_DEFAULT, part, slot
 from ...core.spec.problem import Problem
+from ...core.spec.secrecy import secret_noise_field
 from ...core.stages import Point, Stage
 from ...core.types import Block, Interrupted, Kind, Memory, Space, Table, Trained
 from ...parts.local.server_step import ServerStep
@@ -65,6 +66,7 @@ class PrefixExtension(ServerStep):
     validation: float = Field(0.0, ge=0, le=0.5, title="validation fraction", json_schema_extra=OMIT_DEFAULT,
                               description="fraction of users who check the previous party's rare prefixes; 0 turns "
                                           "consensus pruning off")
+    secret_noise: bool | None = secret_noise_field()
 
     @property
     def own_account(self):
@@ -163,7 +165,7 @@ class PrefixExtension(ServerStep):
         x, y = shards.gather(torch.where(there, shards.offsets[cohort.ids, None] + user, 0).to(world.device))
         if tamper is not None:
             x, _ = tamper(x, y, torch.arange(len(x), device=x.device))
-        keys = seeds.fold(world.keys("reports", 0, cohort.ids)[:, None], user)
+        keys = seeds.fold(world.private_keys("reports", 0, cohort.ids)[:, None], user)
         return numbers(x.flatten(2)), there.to(world.device), keys
 
     def answers(self, world, cohort, found: Candidates, tamper, asked: Tensor | None = None, begin: Tensor | int = 0,

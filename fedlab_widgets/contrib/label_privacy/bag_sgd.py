@@ -13,6 +13,7 @@ from ...core.notes import PrivacyNote
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
+from ...core.spec.secrecy import secret_noise_field
 from ...core.types import Block, Cohort, Interrupted, Memory, Space, State, Stop, Tamper, Trained
 from ...core.world import World
 from ...parts.fairness.base import sends_statistics
@@ -31,10 +32,9 @@ class BagSGD(Local):
     of labels; a remainder of fewer than `bag` samples is unused.
 
     With `epsilon`, Laplace noise is added to each bag's proportions once for the whole run. This gives label
-    differential privacy for any number of rounds; neighbouring datasets differ in one label. Runs that differ only in
-    rho or the number of steps reuse the same noisy proportions at no further privacy cost. With another seed, bag size
-    or epsilon, the epsilons add up. When you change the partition, change the seed too: the same noise on different
-    bags would cancel out.
+    differential privacy for any number of rounds; neighbouring datasets differ in one label. With seeded noise, runs
+    that differ only in rho or the number of steps reuse the same noisy proportions. With secret noise, or another seed,
+    bag size or epsilon, the epsilons add up.
 
     Raises BadInput if a client has fewer samples than a bag, since bags never span clients.
 
@@ -55,6 +55,7 @@ class BagSGD(Local):
     lr: float = Field(0.5, gt=0, le=100, description="learning rate")
     epochs: int = Field(1, ge=1, le=1000, description="passes over a client's bags per round")
     batch: int = Field(8, ge=1, le=1_000_000, description="bags per step")
+    secret_noise: bool | None = secret_noise_field()
 
     @property
     def own_account(self) -> str:   # type: ignore[override]   # here it depends on a field
@@ -71,6 +72,12 @@ class BagSGD(Local):
             yield Guarantee("label DP", "label", self.slot, "replace one sample's label",
                             "every update that a client sends",
                             "features, and which client holds each sample, are public", 0.0, lambda round: epsilon)
+
+    def init(self, world: World) -> Memory:
+        """A bag's noise must be the same in every round, so a secret key is drawn once."""
+        if not world.has_secret_noise:
+            return Memory()
+        return Memory(shared={"key": world.private_keys("labels in bags", 0, 0).to(world.device)})
 
     def gives(self, world: World) -> Space:
         return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
@@ -97,7 +104,7 @@ class BagSGD(Local):
                 first = (begin[:a, None] + k * which) * (share > 0)
                 x, y = shards.gather((first[..., None] + torch.arange(k, device=device)).flatten(1))
                 x, y = tamper(x, y, who[:a]) if tamper else (x, y)
-                known = told(world, first, y.unflatten(1, (-1, k)), self.epsilon)
+                known = told(world, first, y.unflatten(1, (-1, k)), self.epsilon, mine.shared.get("key"))
                 g, losses = self._gradient(world, w[:a], x, known, share)
                 w[:a].addcmul_(g, alive[:, None], value=-self.lr)
                 taken[:a] += alive
@@ -149,7 +156,8 @@ class BagSGD(Local):
         x, y = world.shards.gather(first[:, None] + torch.arange(self.bag, device=world.device))
         with torch.no_grad():
             answers = world.read(state.model, x.flatten(0, 1)).softmax(-1).unflatten(0, y.shape)
-        return {"bag_loss": float(bag_loss(answers, told(world, first, y, self.epsilon), 0).cpu().double().mean())}
+        known = told(world, first, y, self.epsilon, state.memory["local"].shared.get("key"))
+        return {"bag_loss": float(bag_loss(answers, known, 0).cpu().double().mean())}
 
     def phrase(self) -> str:
         variance = f" plus {self.rho:g} times the variance of the predictions within a bag" if self.rho else ""

@@ -25,7 +25,7 @@ def bag_loss(answers: Tensor, known: Tensor, rho: float) -> Tensor:
     return (known - mean).square().sum(-1) + rho * spread
 
 
-def told(world: World, first: Tensor, y: Tensor, epsilon: float | None) -> Tensor:
+def told(world: World, first: Tensor, y: Tensor, epsilon: float | None, secret_key: Tensor | None = None) -> Tensor:
     """The share [..., m, K] of each label, as it is told, in bags that begin at rows first [..., m] with labels y
     [..., m, k].
 
@@ -38,7 +38,8 @@ def told(world: World, first: Tensor, y: Tensor, epsilon: float | None) -> Tenso
     if epsilon is None:
         return shares
     k = y.shape[-1]   # other bags and another epsilon have noise of their own: the same, scaled, would cancel out
-    keys = seeds.fold(world.keys(f"labels in bags of {k}, epsilon {epsilon}", 0, 0).to(first.device), first)
+    key = world.keys(f"labels in bags of {k}, epsilon {epsilon}", 0, 0) if secret_key is None else secret_key
+    keys = seeds.fold(key.to(first.device), first)
     one, other = seeds.uniforms(keys.to(device_for(keys.device)), 2 * K, torch.float64).split(K, dim=-1)
     noise = torch.log1p(-one) - torch.log1p(-other)   # two exponential numbers differ by a Laplace one
     if K == 2:

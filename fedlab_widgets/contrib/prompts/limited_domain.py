@@ -12,7 +12,7 @@ from ...core.accounting.accountant import Everyone, PoissonSampling
 from ...core.accounting.zcdp_ledger import least_noise
 from ...core.errors import BadInput
 from ...core.notes import PrivacyNote
-from ...core.random import seeds
+from ...core.random import noise
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Cohort, Kind, Memory, State, View
@@ -33,8 +33,7 @@ class LimitedDomain(Privatise):
     Maps counts [V] to a one-hot winner, or to all zeros. The top `finalists` compete with a threshold at the next
     highest count + 1 + ln(1 / d) / e, and all get Gumbel noise of scale 1 / e, where e = vote_epsilon. Each vote is (e,
     d)-differentially private for adding or removing one client, and d is chosen so that all votes together use a tenth
-    of delta. Each client has one vote, and the server is trusted with the votes. The noise is reproducible from the
-    run's seed, so it is for demonstration only.
+    of delta. Each client has one vote, and the server is trusted with the votes.
 
     Raises BadInput without `TokenVote`, for samplers other than poisson and full, and for a budget that is too small
     for one vote. Source: Durfee and Rogers (2019), as used by Hong et al. (2024a).
@@ -86,7 +85,7 @@ class LimitedDomain(Privatise):
 
     def noise(self, total: Tensor, ledger: Any, sensitivity: float, key: Tensor, mine: Memory) -> tuple[Tensor, Memory]:
         tokens, counts = self.contest(total, ledger)
-        gumbel = -(-seeds.uniforms(key.to(total.device), len(counts), torch.float64).log()).log()
+        gumbel = -(-noise.precise_uniforms(key.to(total.device), len(counts)).log()).log()
         won = torch.arange(len(tokens), device=total.device) == (counts + ledger.noise_multiplier * gumbel).argmax()
         held = mine.shared["votes held"] + 1
         return (torch.zeros_like(total).scatter(0, tokens, (won & (held <= ledger.votes)).to(total)),

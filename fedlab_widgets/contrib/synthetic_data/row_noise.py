@@ -11,7 +11,7 @@ from torch import Tensor
 
 from ...core.accounting.zcdp_ledger import ZCDPLedger, least_noise
 from ...core.errors import BadInput
-from ...core.random import seeds
+from ...core.random import noise, seeds
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
@@ -34,8 +34,7 @@ class RowNoise(Privatise):
 
     The counts [cells] of K marginals get noise N(0, (noise_multiplier sqrt(2 K))^2), because replacing one sample
     changes two counts of each marginal by 1. A silo's counts are clipped to 2^24. Neighbouring datasets replace one
-    sample of any silo, and the number of samples is public. The server is trusted with the counts. The noise is
-    reproducible from the run's seed, so it is for demonstration only.
+    sample of any silo, and the number of samples is public. The server is trusted with the counts.
 
     With `select` (the adaptive mode), every round spends an equal part of the zCDP budget: half to select the marginals
     with the largest error by the exponential mechanism, among those measured least often, and half to measure them.
@@ -98,7 +97,7 @@ class RowNoise(Privatise):
         if self.select is not None:
             return self._select_and_measure(total, ledger.noise_multiplier * sensitivity, key.to(total.device), mine)
         due = mine.shared["moved by a row"]   # 0 once the counts are released: nothing more is sent
-        drawn = seeds.normals(key.to(total.device), len(total), total.dtype)
+        drawn = noise.normals(key, len(total), total)
         return total + ledger.noise_multiplier * sensitivity * due * drawn, Memory(shared={"moved by a row": 0 * due})
 
     def _select_and_measure(self, errors: Tensor, z: float, key: Tensor, mine: Memory) -> tuple[Tensor, Memory]:
@@ -110,10 +109,10 @@ class RowNoise(Privatise):
         marginal, measured = mine.shared["marginal"], mine.shared["measured"]
         count = min(self.select or 1, len(measured))
         worst = errors.new_zeros(len(measured)).scatter_reduce(0, marginal, errors.abs(), "amax")
-        gumbel = -(-seeds.uniforms(seeds.fold(key, 0), len(measured), torch.float64).log()).log()
+        gumbel = -(-noise.precise_uniforms(seeds.fold(key, 0), len(measured)).log()).log()
         order = (worst + z * math.sqrt(2 * count) * gumbel).argsort(descending=True, stable=True)
         chosen = torch.zeros_like(measured).index_fill(0, order[measured[order].argsort(stable=True)][:count], 1)
-        noisy = errors + 2 * z * math.sqrt(count) * seeds.normals(seeds.fold(key, 1), len(errors), errors.dtype)
+        noisy = errors + 2 * z * math.sqrt(count) * noise.normals(seeds.fold(key, 1), len(errors), errors)
         return noisy * chosen[marginal], Memory(shared={"marginal": marginal, "measured": measured + chosen})
 
     def misfits(self, e: Any) -> Iterator[str]:

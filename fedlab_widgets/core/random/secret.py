@@ -10,16 +10,21 @@ from __future__ import annotations
 
 import math
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 import numpy as np
 import torch
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from torch import Tensor
 
+from . import rng
+
 _TERMS = 4  # independent normal numbers in each one that is returned
 _PAIRS = 2**13  # of normal numbers that are computed at once, so that their terms stay in the cache
 _ZEROS = memoryview(bytes(2**16))
 _AES_BLOCK = 16  # bytes
+_TWISTER_WORDS = slice(3, 3 + 624)  # among the 64-bit words of torch's CPU generator's state
 
 
 def _random_bytes(count: int) -> np.ndarray:
@@ -37,9 +42,32 @@ def bits(keys: Tensor, n: int) -> Tensor:
     return torch.from_numpy(words.astype(np.int64)).view(*keys.shape, n)
 
 
+def keys(like: Tensor) -> Tensor:
+    """Keys of the same shape and device, for noise that is drawn more than once, or by the user's code."""
+    words = _random_bytes(8 * like.numel()).view(np.int64)
+    return torch.from_numpy(words).view(like.shape).to(like.device)
+
+
 def seed() -> int:
-    """A seed for what a model draws itself. If dropout masks were known, one sample would shift those of the others."""
-    return int(bits(torch.zeros(()), 1))
+    """A seed below 2**63."""
+    return int(keys(torch.zeros(()))) % 2**63
+
+
+@contextmanager
+def generators(device: torch.device) -> Iterator[None]:
+    """Let the user's code draw secret numbers from torch and NumPy. Of a seed, both would use only 32 bits."""
+    with rng.seeded(seed(), device):
+        state = torch.get_rng_state()
+        words = state.view(torch.int64)[_TWISTER_WORDS]
+        words.copy_(bits(torch.zeros(()), len(words)))
+        torch.set_rng_state(state)
+        np.random.seed(bits(torch.zeros(()), len(words)).numpy())
+        yield
+
+
+def uniforms(keys: Tensor, n: int) -> Tensor:
+    """Numbers [..., n] in (0, 1), in float64."""
+    return _uniforms(keys.numel() * n).view(*keys.shape, n).to(keys.device)
 
 
 def normals(keys: Tensor, n: int, like: Tensor) -> Tensor:

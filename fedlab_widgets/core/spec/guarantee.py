@@ -13,6 +13,7 @@ from .problem import Problem
 
 UNSTATED = "as the part states"
 PERSON_AT_CLIENT = "person at one client"   # the unit of persons who may be at several
+FILE_SIZES = "the numbers of samples in all and at each client, and the format of the data"   # public even for a file
 OTHER_CLIENT = "another client"   # the attacker who knows one share of the noise
 DISTRIBUTED, SHARED = "distributed DP-SGD", "DP-SGD with shared noise"   # with and without a secure sum
 TRUSTED = {"central DP": "the server", SHARED: "the server", "distributed DP": "a secure sum",
@@ -21,13 +22,17 @@ TRUSTED = {"central DP": "the server", SHARED: "the server", "distributed DP": "
 SIDE_CHANNEL, SHARED_NOISE = "side channel", "noise shared with a branch"
 FITTED, GIVEN = "preprocessing fitted on the data", "given values treated as public"
 WRONG, UNCHECKED = "the recorded ε is wrong", "run of an earlier version"
-NOT_PERSONS, SEVERAL_CLIENTS = "a person has several samples", "a person is at several clients"
+SEVERAL_CLIENTS = "a person is at several clients"
 EXACT_COUNTS, UNPROTECTED_FILE = "exact sample counts", "the file is not protected"
 RANKED_SPLIT, REPEATED = "split of an earlier version", "round repeated with new noise"
 WITHOUT_NOISE = "trained without noise"
+ONLY_SHARED, NOT_THE_MODEL = "covers only what was shared", "the model is not covered"
+# What `Guarantee.not_covered` can hold.
+THE_MODEL, LOCAL_LAYERS, PERSONALISED_MODELS = "the model", "local layers", "personalised models"
+LOCAL_THRESHOLDS, ADAPTED_MODELS = "local thresholds", "adapted models"
 SEEDED = "Noise and keys follow from the run's seed: this simulates the mechanism and protects no real data."
 SEEDED_MASKS = "The masks follow from the run's seed, so this only simulates the protocol."
-SECRET = "Batches and noise are secret: they come from a cryptographic generator keyed by the operating system."
+SECRET = "The noise is secret: it comes from the operating system, and not from the seed."
 
 
 class Caveat(NamedTuple):
@@ -68,6 +73,8 @@ class Guarantee:
         spent_on: If epsilon covers several releases, a function from a round to their `breakdown`.
         against: If epsilon depends on who attacks, a function from a round to the `epsilon_against` each.
         seeded: Whether the noise follows from the run's seed, so that whoever guesses that can remove it.
+        not_covered: What the run fits to the samples outside the guarantee: "the model", or the clients' "local
+            layers", "personalised models", "local thresholds" or "adapted models"; filled in like `caveats`.
 
     Example:
         >>> print(Guarantee("randomised response", "label", delta=0.0, spent=lambda round: 0.5 * round, rounds=4))
@@ -88,6 +95,7 @@ class Guarantee:
     spent_on: Callable[[int], dict[str, float]] | None = field(default=None, repr=False, compare=False)
     seeded: bool = True
     against: Callable[[int], dict[str, float]] | None = field(default=None, repr=False, compare=False)
+    not_covered: tuple[str, ...] = field(default=(), compare=False)
 
     def epsilon_after(self, round: int) -> float | None:
         """Epsilon after a round, from 0 to `rounds`: an upper bound, infinite without noise."""

@@ -15,6 +15,7 @@ from ...core.data.targets import class_scores
 from ...core.data.thresholds import with_thresholds
 from ...core.evaluation.blocks import Batch
 from ...core.sample_results import MAX_SAMPLES, pack_columns
+from ...core.spec.secrecy import chosen_secrecy
 from ...core.types import State
 from ...core.user_code.user_objects import implements
 from ...core.world import World
@@ -63,7 +64,7 @@ def sample_results(plan: Plan, state: State) -> dict[str, Any] | None:
     """
     plan = in_round(plan, state.round)
     e, world = plan.experiment, plan.world
-    holds_secrets = e.task.at_sites or e.task.has_noisy_counts or e.local.draws_secret_noise
+    holds_secrets = e.task.at_sites or e.task.has_noisy_counts or chosen_secrecy(e)
     if holds_secrets or implements(world.task, "evaluate_models") or len(world.data.labels) > MAX_CLASSES:
         return None
     offsets = plan.logit_offsets(state)

@@ -2,46 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 
 from ...compat.revisions import REVISION, Change, revision_of
 from ...core.data.client_data import Data
-from ...core.events import Branched, Event, RoundEnded, Shown, Started, Warned
-from ...core.spec.data_fields import Shape, shown
-from ...core.spec.guarantee import (
-    EXACT_COUNTS,
-    FITTED,
-    GIVEN,
-    REPEATED,
-    SHARED_NOISE,
-    SIDE_CHANNEL,
-    WITHOUT_NOISE,
-    Caveat,
-    Guarantee,
-)
-from ...core.spec.part import parts_in, paths_in
-from ...core.spec.problem import Problem
+from ...core.events import Branched, Event, RoundEnded, Started, Warned
+from ...core.messages import UPDATE
+from ...core.spec.guarantee import REPEATED, SHARED_NOISE, SIDE_CHANNEL, WITHOUT_NOISE, Caveat, Guarantee
+from ...core.spec.part import Part, parts_in
+from ...core.spec.secrecy import can_keep_secret
 from ...core.user_code.outside_state import ADVICE
+from ...core.user_code.user_objects import implements
 from ...experiments.supplied import is_supplied
 from ...parts.fairness.releases import demands_of, ledger_of, releases_of
-from ...parts.net.base import Net
+from ...parts.local.unshared import can_omit_noise, stays_with_clients
 from ...parts.partition.natural import Natural
 from ...parts.schedule.planned_rounds import planned_rounds
-from ...parts.task.preprocessing import data_dependent_steps, statistics_fix
-from ..build_world import cpu_world, rows_of, split_task, trained_task, trains_privately
-from .file_caveat import file_caveat
-from .unit_caveats import unit_caveats
+from ..build_world import cpu_world, rows_of
+from .coverage import TRAINING, with_coverage
+from .file_protection import file_caveat, file_problems, has_file
+from .planned_caveats import planned_caveats, unit_caveats
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
-ORDER = ("privatise", "local", "encode", "fairness", "evaluate")   # differential privacy of the training first
+ORDER = (*TRAINING, "encode", "fairness", "evaluate")   # differential privacy of the training first
 BRANCH = Caveat(SHARED_NOISE, "ε covers this branch with the rounds before it, but not its parent's later rounds; both "
                               "draw the same noise, so releasing both can reveal far more than the sum of their ε")
 
@@ -59,6 +50,7 @@ class PrivacyRecord:
         rounds: The number of rounds that were run, or are planned.
         revision: The revision of training that the run began with.
         demands: What the fairness statistics ask of the privacy budget.
+        has_secret_noise: Whether all mechanisms draw secret noise. For a run, its record says so.
     """
 
     def __init__(self, experiment: Experiment, events: Sequence[Event] = ()):
@@ -68,6 +60,7 @@ class PrivacyRecord:
         self.rounds = max(self.ended, default=0) if self.start else experiment.rounds
         self.revision = revision_of(self.start.settings) if self.start else REVISION
         self.demands = demands_of(releases_of(experiment))
+        self.has_secret_noise = "secret_noise" in self.start.settings if self.start else experiment._has_secret_noise
 
     def data(self) -> Data:
         """The task's data. Raises BadInput if this process does not have them."""
@@ -105,7 +98,7 @@ class PrivacyRecord:
 
     @cached_property
     def repeated_rounds(self) -> list[int]:
-        """The rounds that a resumed run trained again with other noise, each as often as that happened."""
+        """The rounds that an earlier version trained again with other noise, each as often as that happened."""
         return [event.round for event in self.events if isinstance(event, Warned) and event.caveat == REPEATED]
 
     @cached_property
@@ -113,6 +106,8 @@ class PrivacyRecord:
         """Like `World.planned_rounds`."""
         e = self.experiment
         if e.local.optimiser_in_force.rounds_of_budget(e.rounds) is None:   # the sizes may be unknown
+            return None
+        if self.has_secret_noise and e.privatise is not None:   # its clients are sampled secretly
             return None
         return planned_rounds(e, torch.tensor([*self.training_sizes().values()]), self.revision)
 
@@ -132,6 +127,28 @@ class PrivacyRecord:
             part = part.model_copy(update=solved | {"delta": delta})
         return ledger_of(e.model_copy(update={"privatise": part}), self.clients)
 
+    @property
+    def protects_file(self) -> bool:
+        """Whether secret noise would hide a row of the user's file, and not only a training sample."""
+        return has_file(self.experiment) and not file_problems(self.experiment)
+
+    def adds_no_noise(self, slot: str) -> bool:
+        """Whether the mechanism in the slot "privatise" or "local" has nothing to add its noise to."""
+        if self._sends_update:
+            return False
+        e = self.experiment
+        return slot == "privatise" or stays_with_clients(e, self.revision) and can_omit_noise(e.local, self.revision)
+
+    @cached_property
+    def _sends_update(self) -> bool:
+        e = self.experiment
+        if not implements(e.distribute, "kept"):
+            return True
+        if self.start is None:
+            return e.local.gives(cpu_world(e, warm=False)).width > 0
+        trained = [event for event in self.ended.values() if event.trips]
+        return not trained or any(map(_update_bytes, trained))
+
     @cached_property
     def caveats(self) -> tuple[Caveat, ...]:
         """The recorded caveats. Those of a planned run, or of an earlier version's, are derived."""
@@ -141,29 +158,40 @@ class PrivacyRecord:
             found += unit_caveats(self.experiment)
         if recorded and not Change.FILE_CAVEAT.applies_to(self.revision):
             found += filter(None, [file_caveat(self.experiment)])
-        if recorded and not Change.POOLED_CAVEAT.applies_to(self.revision):
-            found += _pooling_caveats(self.experiment)
         for event in self.events:
             if isinstance(event, Warned) and (event.caveat or ADVICE in event.text):
                 found.append(Caveat(event.caveat or SIDE_CHANNEL, event.problem))
             elif isinstance(event, Branched) and event.changes:
                 found.append(BRANCH)
-        return tuple(dict.fromkeys(found))
+        return tuple(caveat for caveat in dict.fromkeys(found) if caveat.kind != WITHOUT_NOISE)   # see `with_coverage`
 
     def guarantees(self) -> tuple[Guarantee, ...]:
-        """The guarantees of all parts, with their caveats."""
-        found = [replace(guarantee, slot="local" if part.slot == "correct" else part.slot, rounds=self.rounds)
+        """The guarantees of all parts, with what they cover and their caveats."""
+        found = [self._completed(guarantee, part)
                  for part in parts_in(self.experiment) for guarantee in type(part).guarantees(part, self)]
-        found = [replace(each, caveats=tuple(c for c in self.caveats if each.spent or c.kind == SIDE_CHANNEL))
-                 for each in found]
-        if self.experiment.net.cached_backbone:
-            public = "the samples on which the backbone was pretrained are public"
-            found = [replace(each, assumes=f"{each.assumes}; {public}") if each.spent else each for each in found]
         return tuple(sorted(found, key=lambda each: ORDER.index(each.slot) if each.slot in ORDER else len(ORDER)))
+
+    def _completed(self, guarantee: Guarantee, part: Part) -> Guarantee:
+        """A part's guarantee, with all that the part cannot know."""
+        e = self.experiment
+        caveats = tuple(caveat for caveat in self.caveats if guarantee.spent or caveat.kind == SIDE_CHANNEL)
+        guarantee = replace(guarantee, slot="local" if part.slot == "correct" else part.slot, rounds=self.rounds,
+                            caveats=caveats)
+        if guarantee.spent is None:
+            return guarantee
+        if self.has_secret_noise and can_keep_secret(part):
+            guarantee = replace(guarantee, seeded=False)
+        if e.net.cached_backbone:
+            public = "the samples on which the backbone was pretrained are public"
+            guarantee = replace(guarantee, assumes=f"{guarantee.assumes}; {public}")
+        if e.evaluate.monitored and not e.task.has_noisy_counts and guarantee.slot in TRAINING:
+            choice = "but not the choice of the round, which used exact metrics"
+            guarantee = replace(guarantee, covers=f"{guarantee.covers}, {choice}")
+        return with_coverage(guarantee, self)
 
     def of_training(self) -> Guarantee | None:
         """The guarantee whose epsilon the history, the forecast and the trackers show."""
-        return next((each for each in self.guarantees() if each.slot in ORDER[:2] and each.spent), None)
+        return next((each for each in self.guarantees() if each.slot in TRAINING and each.spent), None)
 
     def scope(self) -> str:
         """What that epsilon bounds, as a phrase; "" without one."""
@@ -173,55 +201,5 @@ class PrivacyRecord:
         return f"what a client's updates reveal about any one {guarantee.unit}" if guarantee else ""
 
 
-def repetitions(known: Sequence[Event], checkpoint: int) -> Iterator[Warned]:
-    """For a run with secret noise, the charge for each recorded round that its checkpoint lacks."""
-    last = max((event.round for event in known if isinstance(event, (RoundEnded, Shown))), default=0)
-    earlier = [event.round for event in known if isinstance(event, Warned) and event.caveat == REPEATED]
-    for round in range(checkpoint + 1, last + 1):
-        yield Warned(round, f"round {round} had no checkpoint, and is trained again with new noise; ε counts it "
-                            f"{2 + earlier.count(round)} times, and its first metrics are kept", caveat=REPEATED)
-
-
-def _pooling_caveats(e: Experiment) -> Iterator[Caveat]:
-    if e.distribute.pools and e.privatise is not None:
-        text = "centralised training sends no update, so privatise adds no noise and its ε does not hold for the model"
-        yield Caveat(WITHOUT_NOISE, Problem(text, "set privatise to None, and use DP-SGD instead", "privatise"))
-
-
-def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
-    """What reaches private training without noise. The built-in datasets are published, and so are their statistics."""
-    if not trains_privately(e):
-        return
-    yield from _pooling_caveats(e)
-    yield from unit_caveats(e)
-    steps = dict(data_dependent_steps(e.task)) if is_supplied(e.task) else {}
-    if unprotected := file_caveat(e):   # it names these statistics too
-        steps = {name: content for name, content in steps.items() if not name.endswith("statistics")}
-        yield unprotected
-    if "sample counts" in steps:
-        yield _public(steps["sample counts"], "each site joins with --noisy-counts, which needs classes", EXACT_COUNTS)
-    if "feature statistics" in steps and e.local.protected_unit != "label" and not e.net.undoes_feature_scaling:
-        yield _public(f"the feature statistics ({steps['feature statistics']})",
-                      statistics_fix(e.task, "feature statistics"))
-    if "labels and groups" in steps and e.local.protected_unit == "label" and dict(e.task).get("stratified"):
-        yield _public("which samples are held out, although a random split is stratified by their labels")
-    if "target statistics" in steps and not e.net.own_task:
-        source = "training" if trained_task(e, revision) == split_task(e) else "test"
-        yield _public(f"the target statistics of the {source} set", statistics_fix(e.task, "target statistics"))
-    if "item catalogue" in steps:
-        yield _public(steps["item catalogue"])
-    if is_supplied(e.task) and (count := e.net.public_rows + e.local.common_rows):
-        yield _public(f"up to {count:,} training samples, which are set aside and used without noise")
-    nets = [part for part in parts_in(e) if isinstance(part, Net)]
-    yield from (_public(net._fitted_to_clients) for net in nets if net._fitted_to_clients)
-    given = [f"{path}.{name}" for path, part in paths_in(e) if part.slot not in ("task", "partition", "evaluate")
-             for name, field in type(part).model_fields.items()
-             if not field.repr and isinstance(shown(getattr(part, name), type(part), name), Shape)]
-    objective = getattr(e.task, "objective", None)
-    if objective and objective.available and isinstance(loss := objective.value.loss, nn.Module) and [*loss.buffers()]:
-        given.append("the loss's class weights")
-    yield from (Caveat(GIVEN, f"ε treats {what} as public: never take them from the data") for what in given)
-
-
-def _public(what: str, fix: str = "", kind: str = FITTED) -> Caveat:
-    return Caveat(kind, Problem(f"ε treats as public {what}", fix and f"to avoid this, {fix}"))
+def _update_bytes(event: RoundEnded) -> int:
+    return event.bytes_up if event.bytes_by_kind is None else event.bytes_by_kind["up"].get(UPDATE, 0)

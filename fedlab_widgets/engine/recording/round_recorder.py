@@ -146,7 +146,9 @@ def _summary(round: Round, clock_before: float, seconds: float) -> RoundEnded:
     cohort = round.cohort
     traffic = plan.world.traffic
     bytes_by_kind = round.transfers.by_kind()
-    reports_training = not plan.experiment.local.draws_secret_noise  # it would tell which samples were in the batches
+    # Under secret DP-SGD, the training loss would tell which samples were in the batches.
+    reports_training = not (plan.world.asks_for_secrecy and plan.experiment.local.protected_unit)
+    ledger = plan.ledger if plan.space.width else None  # without an update, nothing gets noise
     ended = RoundEnded(
         cohort.round,
         cohort.time,
@@ -155,7 +157,7 @@ def _summary(round: Round, clock_before: float, seconds: float) -> RoundEnded:
         sum(bytes_by_kind["up"].values()),
         sum(bytes_by_kind["down"].values()),
         bytes_by_kind=bytes_by_kind,
-        epsilon=None if plan.ledger is None else plan.ledger.so_far(cohort.round, plan.experiment.rounds),
+        epsilon=None if ledger is None else ledger.so_far(cohort.round, plan.experiment.rounds),
         train_loss=_training_loss(round) if reports_training else None,
         update_norm=None if round.aggregated is None else large_tensors.norm(round.aggregated.blocks["update"]),
         cohort=cohort.ids.tolist() if len(cohort) <= MAX_CLIENTS else None,

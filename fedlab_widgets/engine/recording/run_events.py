@@ -9,9 +9,8 @@ from typing import TYPE_CHECKING, Any
 from ...core.events import Event, Shown, Started, Warned
 from ...core.notes import Note
 from ...core.types import View
-from ...parts.local.unshared import NOTHING_SENT
 from ..metrics.evaluation import started
-from ..privacy.privacy_record import planned_caveats, repetitions
+from ..privacy.planned_caveats import planned_caveats
 from .federation_record import federation_record
 
 if TYPE_CHECKING:
@@ -33,7 +32,6 @@ class RunEvents:
 
     def __init__(self, driver: Driver, settings: dict[str, Any], known: Sequence[Event]) -> None:
         self._driver = driver
-        self._known = known
         self._topics = {
             event.topic for event in known if isinstance(event, Warned) and event.round <= driver.state.round
         }
@@ -42,16 +40,12 @@ class RunEvents:
             self.start: Started = replace(start, federation=federation_record(driver.plan))
 
     def initial_warnings(self) -> Iterator[Event]:
-        """The plan's notes, and the privacy that was spent on rounds that must now be repeated."""
+        """The plan's notes."""
         plan = self._driver.plan
-        caveats = (NOTHING_SENT, *planned_caveats(plan.experiment, plan.world.revision))
-        kinds = {text: kind for kind, text in caveats}
+        kinds = {text: kind for kind, text in planned_caveats(plan.experiment, plan.world.revision)}
         for text in plan.notes:
             subject = text.subject if isinstance(text, Note) else ""
             yield Warned(0, text, caveat=kinds.get(text, ""), note=subject)
-        # A real site repeats its stored replies, which costs no privacy.
-        if plan.experiment.local.draws_secret_noise and not self._driver.executor.remote:
-            yield from repetitions(self._known, self._driver.state.round)
 
     def fallback(self) -> Iterator[Event]:
         """A warning and the new settings, if the latest round has left an optimised path.

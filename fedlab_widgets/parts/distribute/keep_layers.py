@@ -49,10 +49,6 @@ class KeepLayers(Distribute):
         if not plan.space.width and codec != plain:
             yield no_effect(codec, "when all layers stay local: a codec applies only to the update",
                             "set encode to 'update'", {"encode": plain})
-        if not plan.space.width and (mechanism := plan.experiment.privatise):
-            yield Problem(f"privatise = {mechanism.name} has no effect when all layers stay local: it applies only to "
-                          "the update, and the clients' own models are not private",
-                          "share some layers, or set privatise to None", "privatise")
         idle = (1 - plan.participation.rate) ** plan.experiment.rounds
         if not self.shares_weights and plan.world.clients > 1 and idle > 0.1:
             yield Problem(f"about {idle:.0%} of the clients are never sampled, and are scored with an untrained model",

@@ -7,6 +7,7 @@ from pydantic import Field
 from ...core.events import Evaluated
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
+from ...core.spec.secrecy import secret_noise_field
 from ...disparity import private_tables
 from ...disparity.pid import MOST_GROUPS, chance, decompose
 from ...disparity.private_tables import LEAST, MOST, TableLedger
@@ -29,7 +30,7 @@ class Decomposition(Evaluate):
     samples, and with more than ten groups or twenty classes.
 
     With `epsilon`, all of these are computed from tables with Laplace noise, released anew at each evaluation
-    (`private_tables.release`). The noise is determined by the run's seed and the round, so recomputing a round releases
+    (`private_tables.release`). The record determines the noise, so a report repeats the release, and reveals
     nothing new. Null ranges then come from `private_tables.chance`. The corrected metrics are NaN because the bias from
     the noise is unknown, and all metrics are NaN if the noisy table is empty. `tables_epsilon` is an upper bound on the
     privacy cost of all releases so far: their sum if delta is 0, otherwise a tighter bound from the privacy loss
@@ -43,13 +44,14 @@ class Decomposition(Evaluate):
     """
 
     label = "Disparity decomposition"
-    only_with = {"delta": ("epsilon", True)}
+    only_with = dict.fromkeys(("delta", "secret_noise"), ("epsilon", True))
 
     epsilon: float | None = Field(None, ge=LEAST, le=MOST,
                                   description="epsilon of each release of the count tables; empty means no noise and "
                                               "no privacy")
     delta: float = Field(0.0, ge=0, lt=1,
                          description="delta of the guarantee for all releases together; 0 adds up their epsilons")
+    secret_noise: bool | None = secret_noise_field()
 
     @property
     def protected_unit(self) -> str:
@@ -99,7 +101,8 @@ class Decomposition(Evaluate):
             return None
         if self.epsilon is None:
             return table
+        seed = tables.seed if tables.secret_seed is None else tables.secret_seed
         try:
-            return private_tables.release(table, self.epsilon, tables.seed, tables.round)
+            return private_tables.release(table, self.epsilon, seed, tables.round)
         except ValueError:   # the noise left nobody
             return None

@@ -11,15 +11,14 @@ from typing import TYPE_CHECKING
 from ...core.errors import BadInput
 from ...core.spec.guarantee import (
     DISTRIBUTED,
+    FILE_SIZES,
     OTHER_CLIENT,
     PERSON_AT_CLIENT,
     SEVERAL_CLIENTS,
     SHARED,
-    UNPROTECTED_FILE,
     Guarantee,
 )
 from ..task.preprocessing import pooled_statistics
-from .unshared import NOTHING_SENT
 
 if TYPE_CHECKING:
     from ...engine.privacy.privacy_record import PrivacyRecord
@@ -47,8 +46,6 @@ def _recorded_rounds(private: PrivateSGD, record: PrivacyRecord, clients: Iterab
 def guarantee_of(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
     """The largest epsilon of any client."""
     e, start, guarantee = record.experiment, record.start, _in_words(private, record)
-    if NOTHING_SENT in record.caveats:
-        return replace(guarantee, spent=lambda round: math.inf, covers="the clients' own models")
     try:
         sizes = record.protected_counts()
     except BadInput:
@@ -105,9 +102,8 @@ def _in_words(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
     unit, limit = task.privacy_unit(record.data)
     relation = f"add or remove one {unit}" + (f"; {limit}" if limit else "")
     kinds = [kind for kind, _ in record.caveats]
-    public = task.public_sizes
-    if private.secret_noise and task._holds_user_data and UNPROTECTED_FILE not in kinds:
-        public = "the numbers of samples in all and at each client, and the format of the data"
+    is_secret = record.has_secret_noise or private.secret_noise or task.at_sites
+    public = FILE_SIZES if is_secret and record.protects_file else task.public_sizes
     if private.protects_persons:
         unit = PERSON_AT_CLIENT if SEVERAL_CLIENTS in kinds else "person"
         relation = "add or remove all samples of one ID at one client; a person at m clients has up to m times ε and δ"
@@ -129,8 +125,7 @@ def _in_words(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
             relation = "add or remove all samples of one ID, which must all be at one client"
         covers = f"the sum of each {sent} over the clients, and so the models"
         server = "the server follows the protocol" if is_masked else "the server is trusted"
-        if is_masked and private.secret_noise:
+        if is_masked and is_secret:
             server += ", which is simulated with seeded masks"
         trust = f"{server}, and {shares:,} clients of each round add noise and keep it secret; {public} are public"
-    is_secret = private.secret_noise or task.at_sites
     return Guarantee(mechanism, unit, private.slot, relation, covers, trust, private.delta, seeded=not is_secret)

@@ -24,7 +24,7 @@ def counting_stages(part: Any) -> Iterator[Stage]:
         return updates
 
     def learn(total: Tensor, ctx: RoundContext) -> Tensor:
-        key = ctx.world.keys("count noise", ctx.round, 0)
+        key = ctx.world.private_keys("count noise", ctx.round, 0)
         ctx.state.update(part.learn(counted(ctx), ctx.plan.ledger, key, ctx.state.memory))
         return total
 

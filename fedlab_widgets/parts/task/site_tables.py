@@ -83,6 +83,10 @@ class SiteTables(Classification):
     def sites_split_by_rank(self) -> tuple[str, ...]:
         return tuple(name for name, size in zip_longest(self.clients, self.validation_sizes) if size is None)
 
+    @property
+    def _has_persons(self) -> bool:
+        return bool(self.persons)
+
     def site_sizes(self, in_persons: bool = False) -> torch.Tensor:
         """The numbers [3, sites] of training, validation and test samples, or persons."""
         if in_persons:

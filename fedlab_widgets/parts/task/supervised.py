@@ -149,6 +149,10 @@ class Supervised(Classification):
         return True
 
     @property
+    def _has_persons(self) -> bool:
+        return self.whole_persons
+
+    @property
     def _has_own_hashes(self) -> bool:
         return self.own_hashes == "always"
 

@@ -232,7 +232,7 @@ def _count_notes(before: Record, after: Record) -> Iterator[str]:
         yield translate("The interval counts the samples of one ID as one.")
     if any(e.task.has_noisy_counts for e in experiments):
         yield translate("Noisy counts weigh each ID equally, and a change without an interval may be all noise.")
-    if any(e.local.draws_secret_noise for e in experiments):
+    if any(record.guarantee and not record.guarantee.seeded for record in (before, after)):
         yield translate("Secret noise differs in every run, even with the same seed.")
 
 
@@ -302,9 +302,16 @@ def _withheld(pairs: Sequence[Pair], name: str, constant: tuple[str, str]) -> st
         return translate("Gaps are not compared, because a constant prediction closes them without being fair.")
     if name in BYTE_COLUMNS and before.pools != after.pools:
         return translate("Bytes are not compared, because pooling the samples is not counted.")
-    terms = {(each.mechanism, each.unit, each.delta) for each in (before.guarantee, after.guarantee) if each}
-    if name == "epsilon" and len(terms) > 1:
+    return _withheld_epsilon(before, after) if name == "epsilon" else ""
+
+
+def _withheld_epsilon(before: Record, after: Record) -> str:
+    guarantees = [each for each in (before.guarantee, after.guarantee) if each]
+    terms = {(each.mechanism, each.unit, each.delta) for each in guarantees}
+    if len(terms) > 1:
         return translate("ε is not compared, because the mechanism, the protected unit or δ differs.")
+    if len({each.not_covered for each in guarantees if each.epsilon != math.inf}) > 1:
+        return translate("ε is not compared, because it covers other parts of the two models.")
     return ""
 
 

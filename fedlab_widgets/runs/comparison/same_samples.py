@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...core.language import translate
+from ...engine.build_world import split_task
 from ...engine.recording.sample_signatures import same_samples
 from ...parts.partition.changing import changing
 from .record import Record
@@ -13,6 +14,11 @@ from .record import Record
 def mismatch_of_test_sets(first: Record, second: Record, rounds: tuple[int, int]) -> str:
     """Why two runs' test results in these rounds cannot be compared, as a sentence; empty if they can."""
     sizes = first.start.test_rows, second.start.test_rows
+    if _only_hashes_differ(first, second):
+        return translate(
+            "The runs were scored on different test data, because only one splits by the samples' hashes. Train the "
+            "other with evaluate__hash_split=True."
+        )
     if sizes[0] != sizes[1]:
         return translate(
             "The runs were scored on different test data ({first:,} and {second:,} samples).",
@@ -35,6 +41,13 @@ def same_clients(first: Record, second: Record, rounds: tuple[int, int]) -> bool
         and _same_signature(first, second, "validation")
         and _phase(first, rounds[0]) == _phase(second, rounds[1])
     )
+
+
+def _only_hashes_differ(first: Record, second: Record) -> bool:
+    one, other = first.experiment, second.experiment
+    if one is None or other is None or one.task != other.task or _same_signature(first, second, "test"):
+        return False
+    return split_task(one) != split_task(other)
 
 
 def _clients(record: Record) -> list[tuple[int, int]]:

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
-from ...compat.revisions import Change, revision_of
 from ...core.errors import BadInput
 from ...core.events import Started
-from ...core.user_code.user_objects import implements, runs_user_code
+from ...core.spec.guarantee import LOCAL_THRESHOLDS, PERSONALISED_MODELS
+from ...core.user_code.user_objects import runs_user_code
 from ...engine.build_world import cpu_world, rows_of
 from ...experiments.experiment import Experiment
 from ...parts.net.special_modules import Proxy
@@ -47,8 +47,13 @@ class FinalModel:
     description: str
     round: int
     custom: bool = False               # whether the model is the user's, and so may return probabilities
-    unshared: bool = False             # whether some of its weights never leave the client, so that no epsilon applies
+    is_personalised: bool = False
     backbone: Pretrained | None = None   # if `net` is only its head, and `row_shape` that of its features
+
+    @property
+    def fitted_locally(self) -> list[str]:
+        """What it holds if the run fits that on each client, as `Guarantee.not_covered` names it."""
+        return [PERSONALISED_MODELS] * self.is_personalised + [LOCAL_THRESHOLDS] * (self.offsets is not None)
 
 
 def final_model(run: StoredRun, client: int | str | None, best: bool, thresholds: bool, plugged_in: bool) -> FinalModel:
@@ -83,17 +88,12 @@ def final_model(run: StoredRun, client: int | str | None, best: bool, thresholds
     task = e.task
     if isinstance(task, Supervised) and (scale := start.settings.get("targets")):   # private training has its own
         task = task.model_copy(update={"target_mean": tuple(scale[0]), "target_std": tuple(scale[1])})
-    has_local_layers = implements(e.distribute, "kept")
-    unshared = has_local_layers or client is not None and (e.personalised or e.distribute.keeps_models)
-    if e.distribute.pools and e.local.protected_unit and not e.personalised:
-        unshared = not Change.PRIVATE_POOLED_TRAINING.applies_to(revision_of(start.settings))
-    unshared |= offsets is not None and any(f.decides and f.stays for f in e.fairness)   # from exact histograms
     backbone = e.net.cached_backbone
     shape = [start.settings["features"]] if backbone and backbone.reads_originals else row_shape(e)
     if backbone and not backbone.reads_originals:
         net, backbone = WholeModel(backbone, net, start.kind), None
     return FinalModel(net, task, start.kind, start.labels, start.groups, shape, _selector(e), folder.schema(),
-                      offsets, description, round, runs_user_code(e.net), unshared, backbone)
+                      offsets, description, round, runs_user_code(e.net), client is not None, backbone)
 
 
 def warn_if_behind(run: StoredRun, checkpoint: str, round: int) -> None:

@@ -18,8 +18,7 @@ from ...core.data.model_io import Inputs, map_tensors
 from ...core.errors import BadInput, DiskProblem
 from ...core.files import write_new
 from ...core.random.rng import seeded
-from ...core.spec.guarantee import Guarantee
-from ...engine.privacy.file_caveat import as_published
+from ...engine.privacy.published import privacy_facts
 from ...parts.net.language_model import language_model
 from ...parts.net.special_modules import TextReader
 from ...parts.task.datasets import Datasets
@@ -49,19 +48,8 @@ def save_model(model: FinalModel, folder: Path, run: StoredRun) -> Path:
     if shortfalls := [*partial_mitigations(run)]:
         about["fairness"] = shortfalls
     if spent := guarantee(run):
-        if run.experiment.evaluate.monitored and not run.experiment.task.has_noisy_counts:
-            spent = replace(spent, covers=f"{spent.covers}, but not the choice of the round, which used exact metrics")
-        about["privacy"] = privacy_facts(as_published(spent, run.experiment), model.unshared)
+        about["privacy"] = privacy_facts(spent, run.experiment, model.fitted_locally)
     return write_model(model, folder, about)
-
-
-def privacy_facts(spent: Guarantee, unshared: bool) -> dict[str, Any]:
-    """The entry "privacy" of `model.json`. No epsilon covers an `unshared` model."""
-    if unshared:
-        return {"guarantee": "none: this model was fitted to its client's samples and may reveal them",
-                "covers": f"not this model; the run's ε covers only {spent.covers}", "caveats": spent.caveat_kinds}
-    return {"guarantee": str(spent), "covers": spent.covers, "caveats": spent.caveat_kinds, "seeded": spent.seeded,
-            "statement": spent.statement}
 
 
 def write_model(model: FinalModel, folder: Path, facts: dict[str, Any]) -> Path:

@@ -13,7 +13,6 @@ from ...core.errors import BadInput
 from ...engine.build_world import rows_of
 from ...engine.privacy.privacy_record import PrivacyRecord
 from ...parts.local.private_guarantee import charged_rounds
-from ...parts.local.unshared import NOTHING_SENT
 from .privacy_guarantees import privacy_guarantees
 
 if TYPE_CHECKING:
@@ -72,8 +71,8 @@ def client_epsilons(run) -> pd.DataFrame:
         table = table.head(1).assign(client=0, rows=start.pooled, rounds=len(ended)).set_index("client")
     if kinds := privacy_guarantees(run)[0].caveat_kinds:
         table["caveats"] = ", ".join(kinds)
+    record = PrivacyRecord(e, run.events)
     if per_sample:
-        record = PrivacyRecord(e, run.events)
         depends_on_all = local.epsilon is not None or record.demands or local.protects_persons
         if local.protects_persons:
             table.insert(1, "persons", table.index.map(record.protected_counts()))
@@ -83,7 +82,8 @@ def client_epsilons(run) -> pd.DataFrame:
         return _of_rows(local, local.account_of(record, sizes), record, table, unit)
     settings = start.settings
     ledger = LocalLedger(e.privatise.mechanism, settings["noise_multiplier"], settings["delta"])
-    spent = {n: ledger.epsilon(int(n)) for n in table.rounds.unique()}
+    spent = {n: math.inf if record.adds_no_noise("privatise") else ledger.epsilon(int(n))
+             for n in table.rounds.unique()}
     table = table.assign(q=1.0, steps=table.rounds, delta=ledger.delta, epsilon=table.rounds.map(spent))
     return _signed(table, "all data of the client, against the server")
 
@@ -104,7 +104,7 @@ def _of_rows(local, account, record, table, unit):
         else:
             spent.append(0.0)
     noise = sizes.map(account.multipliers)
-    if NOTHING_SENT in record.caveats:
+    if record.adds_no_noise("local"):
         noise, spent = 0.0, math.inf
     table = table.assign(q=q, steps=steps, delta=local.delta, epsilon=spent, noise_multiplier=noise)
     attacker = "the server" if local._noise_shares(record.experiment) == 1 else "whoever sees only the sums"

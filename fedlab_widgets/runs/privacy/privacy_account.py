@@ -17,7 +17,7 @@ def client_count(run: StoredRun) -> int:
 def account(run: StoredRun) -> Any:
     """What the accountant was told, with the noise that was used; None without privacy or without noise."""
     record = PrivacyRecord(run.experiment, run.events)
-    return None if record.start is None else record.ledger
+    return None if record.start is None or record.adds_no_noise("privatise") else record.ledger
 
 
 def joint_epsilon(run: StoredRun) -> float | None:

@@ -26,7 +26,6 @@ from ...engine.forecast import size
 from ...engine.privacy.privacy_record import PrivacyRecord
 from ...parts.fairness.releases import fairness_phrase
 from ...parts.local.private_settings import without_noise
-from ...parts.local.unshared import NOTHING_SENT
 from ...parts.privatise.correlated_noise import CorrelatedNoise
 from ...parts.schedule.samplers import Full
 from ..privacy.participation import verify_participation
@@ -96,7 +95,7 @@ def _sites(run):
 
 def _setup(run, start):
     e, clients = run.experiment.as_it_works(), _clients(run, start)
-    if e.local.protected_unit and NOTHING_SENT in PrivacyRecord(run.experiment, run.events).caveats:
+    if e.local.protected_unit and PrivacyRecord(run.experiment, run.events).adds_no_noise("local"):
         e = e.model_copy(update={"local": without_noise(e.local)})
     yield f"We used {e.task.phrase()}; the test set has {start.test_rows:,} samples."
     if len(start.groups) < 2:
@@ -172,7 +171,8 @@ def _guarded(run, start):
         yield f"{_capital(probe.phrase())}."
     guarantees = guarantees_of(run)
     promise = e.local.own_account or e.local.optimiser_in_force.own_account
-    if promise and not any(NOTHING_SENT in guarantee.caveats for guarantee in guarantees):
+    record = PrivacyRecord(run.experiment, run.events)
+    if promise and not record.adds_no_noise("local"):
         yield f"{_capital(promise)}."
     wrong = any(guarantee.warning for guarantee in guarantees)
     for guarantee in guarantees:
@@ -184,7 +184,7 @@ def _guarded(run, start):
     yield from (caveat.without_fix.sentence for caveat in caveats)
     if not wrong and not joint_epsilon(run) and any(0 < (each.epsilon or 0) < math.inf for each in guarantees):
         yield "This epsilon holds for one run; further runs on the same data, such as other seeds, add to it."
-    if e.privatise is None:
+    if e.privatise is None or record.adds_no_noise("privatise"):
         return
     spent, used = run.history.epsilon.dropna(), start.settings
     z = used.get("noise_multiplier")

@@ -104,7 +104,8 @@ def _private(e: Experiment, last: Evaluated | None) -> Private | None:
     part = next((part for part in reversed(e.evaluate.readings) if isinstance(part, Decomposition)), None)
     if part is None or part.epsilon is None or last is None:
         return None
-    return Private(part.epsilon, part.delta, e.seed, last.round, reading_of(last.round, e.evaluate.every))
+    seed = e.seed if last.secret_seed is None else last.secret_seed
+    return Private(part.epsilon, part.delta, seed, last.round, reading_of(last.round, e.evaluate.every))
 
 
 def _last(events: Sequence[Event]) -> Evaluated | None:

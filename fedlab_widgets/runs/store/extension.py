@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from numbers import Integral
 
@@ -27,7 +26,8 @@ def is_finished(events: Sequence[Event], rounds: int | None = None) -> bool:
 def extended(experiment: Experiment, rounds: int, events: Sequence[Event]) -> Experiment:
     """The experiment with `rounds` rounds in total, such that its first rounds are the recorded ones.
 
-    Raises BadInput for fewer rounds than planned, and for parts that depend on the planned number.
+    Raises BadInput for fewer rounds than planned, for more than a privacy budget allows, and
+    for parts that depend on the planned number.
     """
     e = experiment
     if isinstance(rounds, bool) or not isinstance(rounds, Integral) or rounds < e.rounds:
@@ -39,6 +39,9 @@ def extended(experiment: Experiment, rounds: int, events: Sequence[Event]) -> Ex
         raise BadInput(f"rounds = {rounds}: this run cannot be extended, because its privacy budget was divided "
                        f"between training and fairness for {e.rounds} rounds; start a new run with "
                        f"experiment.changed(rounds={rounds})")
+    if (planned := _rounds_of_budget(e)) is not None and planned < rounds:
+        raise BadInput(f"rounds = {rounds}: this run cannot be extended, because its target epsilon is the budget for "
+                       f"{planned} rounds; start a new run with experiment.changed(rounds={rounds})")
     e = with_budget_rounds(e)
     for part in parts_in(e):
         if reason := part.depends_on_rounds():
@@ -52,6 +55,12 @@ def extended(experiment: Experiment, rounds: int, events: Sequence[Event]) -> Ex
     return with_same_noise(e, rounds, events)
 
 
+def _rounds_of_budget(e: Experiment) -> int | None:
+    if getattr(e.privatise, "epsilon", None) is not None:
+        return e.rounds
+    return e.local.optimiser_in_force.rounds_of_budget(e.rounds)
+
+
 def with_same_noise(experiment: Experiment, rounds: int, events: Sequence[Event]) -> Experiment:
     """The experiment with another number of rounds, and the noise that was calibrated for its own."""
     e = with_budget_rounds(experiment)
@@ -60,7 +69,4 @@ def with_same_noise(experiment: Experiment, rounds: int, events: Sequence[Event]
     if target is not None and noise is not None and hasattr(e.privatise, "noise_multiplier"):
         # Calibrating again would account for the recorded rounds with more noise than they had.
         changes["privatise.noise_multiplier"] = noise
-        if rounds > e.rounds:
-            warnings.warn(f"privatise.epsilon = {target:g} was the budget for {e.rounds} rounds; the noise multiplier "
-                          f"stays at {noise:.4g}, so further rounds spend more than that", stacklevel=4)
     return continued(e, changes)

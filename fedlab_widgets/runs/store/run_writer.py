@@ -38,6 +38,7 @@ class RunWriter:
         self._replay = replay
         self._round = round  # of the latest state that could be saved
         self._has_ended = False
+        self._unsaved: State | None = None  # of a recorded round that could not be recomputed
         self._checkpoint_time = time.monotonic()
         self._checkpoint_duration = 0.0
 
@@ -76,13 +77,17 @@ class RunWriter:
             yield event
             return
         if self._plan.world.has_secret_noise:  # no round can be recomputed, so each is saved before it is shown
+            self._unsaved = state
             self._folder.keep(state, layout)
+            self._unsaved = None
             self._checkpoint_time = time.monotonic()
         yield event
         yield from self._checkpoint_if_due(state)
 
     def write_interruption(self) -> None:
         """Record that the run was interrupted, unless it had ended."""
+        if self._unsaved is not None:
+            self._folder.keep(self._unsaved, self._plan.world.layout)
         if not self._has_ended:
             self._folder.record(Stopped(self._round, "interrupted"))
 

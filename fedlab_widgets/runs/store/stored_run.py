@@ -195,9 +195,9 @@ class StoredRun:
         It is empty before the first evaluation. Example: `run.reported["accuracy"]`.
         """
         row = self._reported_row
-        if not row or row.get("epsilon") is not None:
+        if not row:
             return row
-        epsilon = float(self.history.epsilon.iloc[self.rows.index(row)])  # that of DP-SGD is not in the events
+        epsilon = float(self.history.epsilon.iloc[self.rows.index(row)])  # the guarantee's, which the events may lack
         return row if np.isnan(epsilon) else row | {"epsilon": epsilon}
 
     @cached_property

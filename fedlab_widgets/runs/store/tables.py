@@ -47,19 +47,20 @@ def history_rows(events: Sequence[Event]) -> list[dict[str, Any]]:
 
 
 def add_privacy(history: pd.DataFrame, experiment: Experiment, events: Sequence[Event]) -> None:
-    """Add the caveats of epsilon to a history, and epsilon itself where the events lack it.
+    """Add the epsilon of the run's guarantee to a history, with its caveats.
 
     Args:
         history: A frame of `history_rows`. It is changed in place.
         experiment: The run's settings.
         events: The run's events.
     """
-    if len(history) and experiment.privatise is None:  # only `privatise` writes epsilon into the events
-        guarantee = PrivacyRecord(experiment, events).of_training()
-        if guarantee:
-            history["epsilon"] = [guarantee.epsilon_after(round) for round in history["round"]]
-    if experiment.is_private:
-        history.attrs["epsilon_caveats"] = dict(PrivacyRecord(experiment, events).caveats)
+    if not experiment.is_private:
+        return
+    record = PrivacyRecord(experiment, events)
+    guarantee = record.of_training() if len(history) else None
+    if guarantee:
+        history["epsilon"] = [guarantee.epsilon_after(round) for round in history["round"]]
+    history.attrs["epsilon_caveats"] = dict((guarantee or record).caveats)
 
 
 def with_standard_columns(history: pd.DataFrame) -> pd.DataFrame:

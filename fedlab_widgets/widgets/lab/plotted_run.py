@@ -172,7 +172,6 @@ class PlottedRun:
                 "bytes_down": event.bytes_down,
                 "seconds": event.seconds if event.simulated is None else event.simulated,
                 "train_loss": event.train_loss,
-                "epsilon": event.epsilon,
                 "time": event.time,
             }
         )
@@ -200,7 +199,7 @@ class PlottedRun:
         return row
 
     def add_privacy(self, events: Sequence[Event], rounds: Sequence[int]) -> str:
-        """Add epsilon to these rounds where the events do not carry it, and return the guarantee so far as text."""
+        """Add the guarantee's epsilon to these rounds, and return the guarantee so far as text."""
         e = self.made
         if not e.is_private or not rounds:
             return ""
@@ -214,7 +213,7 @@ class PlottedRun:
         caveats = f"; {translate('caveat: {kinds}', kinds=kinds)}" if kinds else ""
         if guarantee.epsilon is None:
             return translate("Privacy: {mechanism} (no ε)", mechanism=mechanism) + caveats
-        for number in rounds[:: -math.ceil(len(rounds) / CURVE)] if guarantee.slot != "privatise" else ():
+        for number in rounds if guarantee.slot == "privatise" else rounds[:: -math.ceil(len(rounds) / CURVE)]:
             if math.isfinite(epsilon := guarantee.epsilon_after(number) or 0.0):
                 self.add({"round": number, "epsilon": epsilon})
         text = translate(
@@ -230,8 +229,6 @@ class PlottedRun:
                 guarantee=text,
                 epsilon=_epsilon_text(epsilon_of_peer),
             )
-        if guarantee.slot in ("evaluate", "fairness"):
-            return translate("{guarantee}; the model is not covered", guarantee=text) + caveats
         return text + caveats
 
     def add(self, row: Mapping[str, Any]) -> None:
