@@ -4,6 +4,7 @@ import gc
 import math
 import multiprocessing
 import os
+import random
 import shutil
 import socket
 import subprocess
@@ -26,6 +27,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.compat.moved_recipes import bare_recipe
 from fedlab_widgets.core import events
 from fedlab_widgets.core.data.client_data import Data
+from fedlab_widgets.core.random import secret
 from fedlab_widgets.core.spec.part import _CATALOGUE, WATCHERS
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.engine import build_world, loop
@@ -120,6 +122,12 @@ def catalogue_stays_as_it_was(request):
     yield
     _CATALOGUE.clear()
     _CATALOGUE.update(before)
+
+
+@pytest.fixture(autouse=True)
+def secrets_repeat(request, monkeypatch):
+    """Secret noise still differs between the runs of a test, but no test passes or fails by chance."""
+    monkeypatch.setattr(secret, "urandom", random.Random(request.node.name).randbytes)
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -24,6 +24,8 @@ from .privacy.privacy_record import PrivacyRecord
 # These decide the model, the clients and their samples.
 FIXED = ("task", "net", "partition", "seed", "precision", "evaluate.validation", "evaluate.clients",
          "evaluate.hash_split")
+ONE_NOISE_LEVEL = ("ε is computed for one noise level, so neither the noise nor a target ε or its number of rounds can "
+                   "change")
 ROWS = 16         # client states that are written at a time
 LARGEST = 2**32   # bytes of them
 
@@ -50,6 +52,8 @@ def check_settings(old: Experiment, new: Experiment) -> None:
             raise CannotContinue("the trained model and its clients depend on {setting}", path)
     if old.schedule != new.schedule and not (old.schedule.in_step and new.schedule.in_step):
         raise CannotContinue("updates that are in transit depend on {setting}", "schedule")
+    if new.rounds > (old.local.optimiser_in_force.rounds_of_budget(old.rounds) or new.rounds):
+        raise CannotContinue(ONE_NOISE_LEVEL, "rounds")
     old, new = with_budget_rounds(old), with_budget_rounds(new)
     if old.rounds != new.rounds and any(part.depends_on_rounds() for _, part in paths_in(old)):
         raise CannotContinue("the rounds so far depend on {setting}", "rounds")
@@ -117,8 +121,7 @@ def _check_epsilon(old: Plan, new: Plan, round: int) -> None:
     if a.privatise is not None:
         noise = [getattr(plan.ledger, "noise_multiplier", None) for plan in (old, new)]
         if noise[0] != noise[1]:
-            raise CannotContinue("ε is computed for one noise level, so neither the noise nor a target ε or its number "
-                                 "of rounds can change", "privatise")
+            raise CannotContinue(ONE_NOISE_LEVEL, "privatise")
         same["local"] = old.meant == new.meant
         same["aggregate"] = a.aggregate.sensitivity == b.aggregate.sensitivity
         same["privatise"] = _fits(begin(old).memory["privatise"], begin(new).memory["privatise"], exactly=True)

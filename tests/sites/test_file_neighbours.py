@@ -9,7 +9,6 @@ import torch
 from dp_accounting import get_epsilon_gaussian
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.guarantee import NOT_PERSONS
 from fedlab_widgets.engine.site_counts import count_noise
 from fedlab_widgets.readers.tables.declared_schema import SiteTable
 from fedlab_widgets.sites import site
@@ -111,7 +110,7 @@ def test_a_site_checks_its_sizes_and_the_unit_of_its_budget(direct, tmp_path, re
     for wrong in ({"task.validation_sizes": (200,)}, {"task.validation_sizes": ()}, {"task.persons": ((100, 9, 9),)}):
         assert ask(sites, e.changed(**wrong)) == ({"refused": "data"}, {})
     rows = e.changed(**{"local.unit": "sample"})
-    assert ask(sites, rows) == ({"refused": "unit"}, {}) and NOT_PERSONS in fl.privacy_guarantees(rows)[0].caveat_kinds
+    assert ask(sites, rows) == ({"refused": "unit"}, {}) and fl.privacy_guarantees(rows)[0].unit == "sample"
     assert sites.run(local=e.local).history.site_epsilon.iloc[-1] == pytest.approx(3, rel=0.01)
     refused(lambda: direct(files, schema_for("sample")), "epsilon", "patient")
 

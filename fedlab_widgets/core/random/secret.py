@@ -9,9 +9,9 @@ The functions take the arguments of their seeded counterparts, and use only the 
 from __future__ import annotations
 
 import math
-import os
 from collections.abc import Iterator
 from contextlib import contextmanager
+from os import urandom
 
 import numpy as np
 import torch
@@ -29,7 +29,7 @@ _TWISTER_WORDS = slice(3, 3 + 624)  # among the 64-bit words of torch's CPU gene
 
 def _random_bytes(count: int) -> np.ndarray:
     # A key is used once, so its counter can start at zero.
-    cipher = Cipher(algorithms.AES(os.urandom(32)), modes.CTR(bytes(_AES_BLOCK))).encryptor()
+    cipher = Cipher(algorithms.AES(urandom(32)), modes.CTR(bytes(_AES_BLOCK))).encryptor()
     stream = np.empty(count + _AES_BLOCK, np.uint8)  # `update_into` needs room for one more block
     for start in range(0, count, len(_ZEROS)):
         cipher.update_into(_ZEROS[: count - start], stream[start:].data)

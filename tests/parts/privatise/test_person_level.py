@@ -12,7 +12,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.core.fast import sample_masks
 from fedlab_widgets.core.random import seeds
-from fedlab_widgets.core.spec.guarantee import NOT_PERSONS, SEVERAL_CLIENTS
+from fedlab_widgets.core.spec.guarantee import SEVERAL_CLIENTS
 from fedlab_widgets.engine.build_world import cpu_world
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.parts.fairness.sample_sums import sample_sums
@@ -156,13 +156,13 @@ def test_epsilon_follows_from_the_steps_and_the_noise_that_were_drawn(monkeypatc
 @pytest.mark.slow
 def test_what_protects_less_than_a_person_says_so(refused, tmp_path):
     e = experiment(**{"local.noise_multiplier": 1})
-    for kind, change in {
-        NOT_PERSONS: {"local.unit": "sample"},
-        SEVERAL_CLIENTS: {"partition": fl.IID(clients=3), "task.whole_persons": False},
-    }.items():
-        for source in (e.changed(**change), fl.run(e.changed(**change), tmp_path / kind, progress=False)):
+    for unit, kinds, change in (
+        ("sample", (), {"local.unit": "sample"}),
+        ("person at one client", (SEVERAL_CLIENTS,), {"partition": fl.IID(clients=3), "task.whole_persons": False}),
+    ):
+        for source in (e.changed(**change), fl.run(e.changed(**change), tmp_path / unit, progress=False)):
             (guarantee,) = fl.privacy_guarantees(source)
-            assert guarantee.caveat_kinds == (kind,) and guarantee.unit != "person"
+            assert (guarantee.unit, guarantee.caveat_kinds) == (unit, kinds)
     refused(lambda: fl.run(e.changed(task=fl.from_arrays(X, Y)), tmp_path / "run"), "local.unit", "split_by_id")
     copies = e.changed(task=fl.from_arrays(X, Y, split_by_id=True))
     refused(lambda: fl.run(copies, tmp_path / "run"), "local.unit", "split_by_id")

@@ -3,6 +3,7 @@
 import json
 import shutil
 from base64 import b64decode
+from contextlib import suppress
 from gzip import decompress
 
 import pytest
@@ -11,8 +12,7 @@ from dp_accounting import get_epsilon_gaussian
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.random import secret
-from fedlab_widgets.core.spec.guarantee import REPEATED
-from fedlab_widgets.runs.store.run_folder import SNAPSHOT
+from fedlab_widgets.runs.store.run_folder import SNAPSHOT, RunFolder
 
 from ...parts.privatise.test_person_level import CLIP, PATHS, PERSONS, Y, experiment, step
 
@@ -49,7 +49,7 @@ def test_statistics_have_secret_noise_too(monkeypatch):
     assert widths == [4, 10]
 
 
-def test_a_resume_costs_nothing_unless_a_round_is_trained_again(tmp_path, refused):
+def test_a_resume_costs_nothing_and_no_round_is_trained_twice(tmp_path, refused):
     e, out = experiment(**SECRET, rounds=12), tmp_path / "run"
     for result in fl.steps(e, out):
         if result.round == 8:
@@ -58,13 +58,31 @@ def test_a_resume_costs_nothing_unless_a_round_is_trained_again(tmp_path, refuse
             break
     shutil.copytree(out, tmp_path / "damaged")
     shutil.copy(tmp_path / SNAPSHOT, tmp_path / "damaged")
-    for folder, releases, caveats in ((out, 12, ()), (tmp_path / "damaged", 14, (REPEATED,))):
-        run = fl.open_run(folder).resume(progress=False)
-        (guarantee,) = fl.privacy_guarantees(run)
-        assert run.status == "finished" and guarantee.caveat_kinds == caveats and run.history.train_loss.isna().all()
-        assert guarantee.epsilon == pytest.approx(get_epsilon_gaussian(4 / releases**0.5, 1e-5), rel=1e-3)
-        assert run.history.epsilon.iloc[-1] == guarantee.epsilon == fl.client_epsilons(run).epsilon.max()
+    refused(fl.open_run(tmp_path / "damaged").resume, "round 10")
+    assert len(fl.open_run(tmp_path / "damaged").history) == 10
+
+    run = fl.open_run(out).resume(progress=False)
+    (guarantee,) = fl.privacy_guarantees(run)
+    assert run.status == "finished" and not guarantee.caveats and run.history.train_loss.isna().all()
+    assert guarantee.epsilon == pytest.approx(get_epsilon_gaussian(4 / 12**0.5, 1e-5), rel=1e-3)
+    assert run.history.epsilon.iloc[-1] == guarantee.epsilon == fl.client_epsilons(run).epsilon.max()
     refused(lambda: run.branch(3, out=tmp_path / "branch"), "secret")
+
+
+def test_an_interrupt_during_the_checkpoint_loses_no_round(tmp_path, monkeypatch):
+    keep, rounds = RunFolder.keep, []
+
+    def interrupted_once(folder, state, *arguments, **options):
+        rounds.append(state.round)
+        if rounds == [1, 2]:
+            raise KeyboardInterrupt
+        return keep(folder, state, *arguments, **options)
+
+    monkeypatch.setattr(RunFolder, "keep", interrupted_once)
+    with suppress(KeyboardInterrupt):
+        fl.run(experiment(**SECRET, rounds=3), tmp_path / "run", progress=False)
+    run = fl.open_run(tmp_path / "run")
+    assert len(run.history) == 2 and run.resume(progress=False).status == "finished"
 
 
 @pytest.mark.slow
