@@ -14,6 +14,7 @@ from pydantic import Field
 from ..core.data.client_data import Data
 from ..core.errors import BadInput
 from ..core.spec.part import Part, lookup, slot
+from ..core.spec.secrecy import with_seeded_noise
 from ..core.threads import one_thread
 from ..core.types import State
 from ..engine.build_world import world_of
@@ -147,7 +148,7 @@ class Case:
     """One part, in the experiments that contracts look at it in."""
 
     def __init__(self, part: Part):
-        self.part = part
+        self.part = with_seeded_noise(part)
         self.path, self.place = PLACES[part.slot]
 
     @cached_property
@@ -155,7 +156,8 @@ class Case:
         return _rest() | beside(self.part) | self.place(self.part)
 
     def experiment(self, **changes: Any) -> Experiment:
-        e = Experiment(**(BASE | self._fields | changes))
+        fields = BASE | self._fields | changes
+        e = Experiment(**{name: with_seeded_noise(value) for name, value in fields.items()})
         return e.changed(**{"local.epochs": 1}) if "local.epochs" in e.automatic else e   # the toy table would get 20
 
     def plan(self, device: str = "cpu", **changes: Any) -> Plan:

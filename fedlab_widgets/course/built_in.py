@@ -10,6 +10,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn.utils import parameters_to_vector
 
+from ..core.spec.secrecy import with_seeded_noise
 from ..core.threads import one_thread
 from ..core.types import Cohort, never
 from ..engine.completed import Completed
@@ -53,6 +54,7 @@ def built_in(clients: list[Samples], **fields: Any) -> list[RoundResult]:
     owner = [k for k, (_, labels) in enumerate(clients) for _ in labels]
     test = tuple(part.numpy() for part in hospitals()[1])
     task = from_arrays(x, y, client=owner, test=test, validation=0)
+    fields = {name: with_seeded_noise(value) for name, value in fields.items()}
     plan, executor = ready(Experiment(task=task, net=initial_model(), **fields), None, "cpu")
     with one_thread():
         events = rounds(plan, begin(plan), executor, never, settings(plan, executor), [], True)

@@ -32,3 +32,16 @@ def chosen_secrecy(spec: Spec) -> bool | None:
 def adds_noise(spec: Spec) -> bool:
     """Whether any of these mechanisms has noise to keep secret."""
     return any(can_keep_secret(part) and dict(part).get("noise_multiplier") != 0 for part in parts_in(spec))
+
+
+def with_seeded_noise(value: Any) -> Any:
+    """A setting's value in which all mechanisms draw from the seed, for checks that run on data of our own."""
+    if isinstance(value, tuple):
+        return tuple(map(with_seeded_noise, value))
+    if not isinstance(value, Spec):
+        return value
+    is_mechanism = isinstance(value, Part) and can_keep_secret(value)
+    if not is_mechanism and not any(map(can_keep_secret, parts_in(value))):
+        return value
+    changes = {name: with_seeded_noise(inner) for name, inner in value if isinstance(inner, (Spec, tuple))}
+    return value.model_copy(update=changes | {"secret_noise": False} if is_mechanism else changes)

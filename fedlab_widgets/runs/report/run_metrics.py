@@ -34,7 +34,7 @@ ON_OWN_DATA = ("Each client's model, personalised if the method has one, is scor
 ON_TEST_SET = "Personalised models are scored on the global test set here, not on their own clients' data."
 WHY_BALANCED = ("Balanced accuracy is the mean recall of the classes, on {}. "
                 "It is added because the main metric can favour a model that ignores a class.")
-ONE_RUN = "Each ε holds for one run alone: runs with the same seed draw the same noise."
+ONE_RUN = "Each ε holds for one run alone: several runs on the same data reveal more."
 GAPS = {"parity_gap": "Demographic parity difference", "opportunity_gap": "Equal opportunity difference",
         "odds_gap": "Equalised odds difference"}
 COSTS = {"loss": "Test loss", "epsilon": "Privacy spent (ε)", "megabytes": "Communication (MB)",

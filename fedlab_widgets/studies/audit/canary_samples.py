@@ -10,6 +10,7 @@ import torch
 from torch import Tensor, nn
 
 from ...core.spec.auto import with_auto
+from ...core.spec.secrecy import with_seeded_noise
 from ...engine.driver import Driver
 from ...engine.execution.executors import Executor
 from ...engine.plan import Plan, begin
@@ -45,7 +46,7 @@ def canary_experiment(plan: Plan) -> Experiment:
     model = nn.utils.skip_init(nn.Linear, features, 2, bias=False)
     nn.init.zeros_(model.weight)
     # At this rate the predictions stay even, so that every gradient of a canary is clipped.
-    local = _with_rate(e.local, 1e-6 / max(size, 1.0) ** 2)
+    local = _with_rate(e.local if e._has_secret_noise else with_seeded_noise(e.local), 1e-6 / max(size, 1.0) ** 2)
     if clients == 1 and dict(local).get("shared_by"):  # a baseline's one client adds all the noise
         local = local.model_copy(update={"shared_by": 1})
     fields: dict[str, Any] = {"task": task, "net": nn.Sequential(model), "local": local}
