@@ -479,7 +479,8 @@ class Run(StoredRun, MemberHints):
             The folder. Example: `run.save_model("model", client="cleveland")`.
 
         Raises:
-            BadInput: As `model` does, if the folder exists, or if `torch.export` cannot trace the model.
+            BadInput: As `model` does, if the folder exists, or if `torch.export` cannot trace the model. Also if a
+                private run's export would hold categories or statistics of your data; the error proposes a schema.
             DiskProblem: If the folder cannot be written.
         """
         from .export.final_model import final_model

@@ -11,8 +11,11 @@ from typing import TYPE_CHECKING, Any
 import ipywidgets as w
 
 from ...core.errors import BadInput
-from ...core.files import write_whole
+from ...core.language import translate
+from ...core.user_files import free_path, write_files
 from ...runs.run import Run
+from ...runs.store.folder_lock import new_folder
+from ...runs.store.run_folder import SPEC
 from ..data.file_chooser import Status
 from ..kit.explain import explained
 from ..kit.field_texts import Word
@@ -35,7 +38,7 @@ METHODS = Word("A description of the run for a paper's methods section. Every nu
                "versions.",
                "Compare it with what you would have written.")
 SAVE = Word("Saves every figure of the run, with its data as CSV, in the run's folder.",
-            "figures/disparity.pdf at column width, and disparity.csv.",
+            "figures/disparity.pdf at column width, and disparity.pdf.csv.",
             "In code: run.figure(\"disparity\").save(\"x.pdf\").")
 
 
@@ -79,8 +82,7 @@ class ShowCode(w.VBox):
         unsaved = self._unsaved()
         if taken := [path for path in unsaved if path.exists() or path.is_symlink()]:
             raise BadInput(f"Nothing was saved: {Path.cwd()} has another file named {taken[0]}. Rename that first.")
-        for path, content in unsaved.items():
-            write_whole(path, [content])
+        write_files(unsaved)
         self.follow()
 
 
@@ -91,15 +93,6 @@ def figures_of(run: Run) -> list[Figure]:
         with suppress(BadInput):   # a run without groups has no gaps to draw
             found.append(run.figure(name))
     return found
-
-
-def figures_folder(parent: Path) -> Path:
-    """The folder for exports inside that of a run or sweep. Raises BadInput if it is a link."""
-    folder = parent / "figures"
-    if folder.is_symlink():
-        raise BadInput(f"{folder} is a link to a folder elsewhere; delete the link, then save again")
-    folder.mkdir(exist_ok=True)
-    return folder
 
 
 def save_figures(figures: list[Figure], folder: Path, say: Callable[[Figure], None] = lambda _: None) -> list[Path]:
@@ -146,9 +139,8 @@ class Keep(w.VBox):
 
     def save(self) -> None:
         """Write every figure there is; PDF where a browser can draw it, else HTML. Raises BadInput as they do."""
-        if self.run is None:
-            raise BadInput("there is no run yet; press Start first")
-        figures, folder = figures_of(self.run), figures_folder(self.run.path)
+        run = self._stored_run()
+        figures, folder = figures_of(run), new_folder(run.path / "figures", numbered=True)
 
         def say(figure: Figure) -> None:
             at = figures.index(figure) + 1
@@ -161,12 +153,17 @@ class Keep(w.VBox):
         """Write the interactive page with all comparable runs into the run's folder."""
         from ...studies.compare import save_page
 
+        own, shared = self._stored_run(), self._shared()
+        run = shared.runs[shared.selected] if shared else own
+        runs = shared.runs if shared else [run]
+        return save_page(free_path(run.path / "run.html"), runs, (), run.about.title, shared)
+
+    def _stored_run(self) -> Run:
         if self.run is None:
             raise BadInput("there is no run yet; press Start first")
-        shared = self._shared()
-        run = shared.runs[shared.selected] if shared else self.run
-        runs = shared.runs if shared else [run]
-        return save_page(figures_folder(run.path) / "run.html", runs, (), run.about.title, shared)
+        if not (self.run.path / SPEC).exists():   # deleting a run keeps a folder that holds exports
+            raise BadInput(translate("That run no longer exists."))
+        return self.run
 
     def _work(self) -> None:
         self._drawing = self.button.disabled = True
