@@ -8,6 +8,7 @@ so a figure is checked without a browser.
 import base64
 import io
 import linecache
+import random
 import re
 from contextlib import redirect_stdout
 from importlib.util import find_spec
@@ -106,6 +107,7 @@ def run_blocks(page, text, monkeypatch):
     """Yield what each block prints."""
     monkeypatch.setenv("COLUMNS", "110")   # pandas fits tables to the terminal
     monkeypatch.setattr("torch.cuda.is_available", lambda: False)   # a GPU draws other random numbers
+    monkeypatch.setattr("fedlab_widgets.core.random.secret.urandom", random.Random(0).randbytes)   # one possible draw
     namespace = {"__name__": "__main__"}
     for number, example in enumerate(EXAMPLE.finditer(text), 1):
         name, code = f"<block {number} of {page.name}>", example["code"]

@@ -1,4 +1,4 @@
-"""An evaluation of simulated sites with noisy counts. It takes the steps of real ones, with seeded noise."""
+"""An evaluation of simulated sites with noisy counts. It takes the steps of real ones."""
 
 from __future__ import annotations
 
@@ -28,6 +28,6 @@ def measure(plan: Plan, state: State) -> Tables:
         alone = replace(plan, panel=torch.tensor([site]), world=replace(world, data=replace(world.data, **test)))
         test_ids = torch.from_numpy(rows["ids"][rows["test"]])[own] if "ids" in rows else None
         exact = evaluation(alone, state, None if offsets is None else offsets[site : site + 1].cpu(), test_ids)
-        key = world.keys("noise on counts", state.round, site)
+        key = world.private_keys("noise on counts", state.round, site)
         replies[site] = noisy_evaluation(exact, counting.multiplier(site, state.round), key)
     return with_margins(plan, state, replies, {})
