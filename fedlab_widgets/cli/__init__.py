@@ -76,12 +76,15 @@ def run(what: Annotated[str, typer.Argument(metavar="[RECIPE, SPEC.json or TABLE
         sensitive: Column("For a table: the sensitive attribute.") = None,
         exclude: Annotated[list[str] | None, typer.Option(metavar="COLUMN", show_default=False,
                                                           help="A column to leave out; repeatable.")] = None,
+        include: Annotated[list[str] | None, typer.Option(metavar="COLUMN", show_default=False,
+                                                          help="A column of names or IDs to keep; repeatable.")] = None,
         kind: Annotated[str | None, typer.Option(metavar="TASK", show_default=False,
                                                  help="For a table: classification or regression.")] = None):
     """Run a recipe, a spec file or your own table, save the run folder and print the results."""
     from ..runs.run import run as go
 
-    roles = {"outcome": outcome, "client": client, "sensitive": sensitive, "exclude": exclude or None, "kind": kind}
+    roles = {"outcome": outcome, "client": client, "sensitive": sensitive, "exclude": exclude or None,
+             "include": include or None, "kind": kind}
     experiment = read(what, sets or [], rounds, {role: name for role, name in roles.items() if name is not None})
     console().print(f"{experiment.name}: {experiment.forecast(device)}", soft_wrap=True)
     executor = executor_of(cluster, one_by_one, chunk)

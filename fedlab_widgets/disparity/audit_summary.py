@@ -15,6 +15,7 @@ import html
 import itertools
 import math
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from datetime import date
 from pathlib import Path
 
@@ -27,6 +28,7 @@ from ..core.version import __version__
 from ..drawing.figure import PATIENCE, _font
 from ..drawing.html_table import Cell, Row, html_table, tag
 from ..drawing.short_names import shortened
+from ..readers.tables.person_columns import are_personal, is_about_persons
 from .reading import MEANS, Reading, bits, in_data, larger, percent, signed
 from .roc_hull import one_against_rest
 from .roc_hull_figure import headline, sentence
@@ -97,6 +99,8 @@ def page(audit) -> str:
 
     Raises BadInput where a group has fewer than ten people, and where everybody is given the same answer.
     """
+    if is_about_persons(audit.columns.get("client", "")) or are_personal(audit.clients):
+        audit = replace(audit, clients=[f"no. {number}" for number in range(1, len(audit.clients) + 1)])
     counts, good = audit.counts, audit.favourable
     some = [g for g, n in enumerate(counts.sum((0, 2, 3))) if n]
     counts, groups = counts[:, some], [audit.groups[g] for g in some]

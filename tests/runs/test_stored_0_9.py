@@ -3,6 +3,7 @@
 import asyncio
 import hashlib
 import json
+import math
 import runpy
 import shutil
 import sys
@@ -106,6 +107,36 @@ def test_a_stopped_run_resumes_to_the_result_of_the_release(script, name):
     assert run.status == "finished"
     assert lines("stored").startswith(before)
     assert_holds(script["predictions"](run, name), finished["predictions"], tolerance=1e-3)
+
+
+@pytest.mark.parametrize("name", ["private_arrays_stopped"])
+def test_a_run_that_began_with_seeded_noise_on_the_users_data_does_not_continue(refused):
+    before = event_files()
+    refused(fl.open_run("stored").resume, "seeded noise")
+    assert event_files() == before
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["private_table_secret_stopped"])
+def test_a_run_that_began_with_secret_noise_continues(script):
+    run = fl.open_run("stored").resume(progress=False, task=script["table"]())
+    assert run.status == "finished" and not fl.privacy_guarantees(run)[0].seeded
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", WITHOUT_NOISE)
+def test_a_run_without_noise_keeps_its_record_and_shows_no_epsilon():
+    run = fl.open_run("stored")
+    assert run.rows[-1]["epsilon"] < math.inf
+    assert {*run.history.epsilon, run.reported["epsilon"], fl.privacy_guarantees(run)[0].epsilon} == {math.inf}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["private_ditto"])
+def test_a_personalised_run_gets_its_caveat_and_a_seeded_export_no_epsilon():
+    run = fl.open_run("stored")
+    assert fl.privacy_guarantees(run)[0].not_covered == ("personalised models",)
+    assert "ε = " not in (run.save_model("model") / "model.json").read_text("utf-8")
 
 
 @pytest.mark.slow

@@ -32,7 +32,14 @@ from .objective import Options
 from .table_task import Arguments, table_task
 
 STATED = ("outcome", "sensitive", "favourable", "kind")  # by the schema
-UNDECLARED = {"exclude": (), "missing": "category", "withhold": True, "unlabelled": None, "scale_targets": None}
+UNDECLARED = {
+    "exclude": (),
+    "include": (),
+    "missing": "category",
+    "withhold": True,
+    "unlabelled": None,
+    "scale_targets": None,
+}
 READ = ("schema", "client", "test", "validation", *SPLIT_BY)
 
 

@@ -32,6 +32,7 @@ PLANNED = (
     "sensitive",
     "client",
     "exclude",
+    "include",
     "missing",
     "withhold",
     "unlabelled",
@@ -54,6 +55,7 @@ def from_frame(
     name: str = "my data",
     keep_rows: bool = False,
     *,
+    include: Sequence = (),
     test: Any = None,
     validation: Any = None,
     kind: str | None = None,
@@ -70,7 +72,7 @@ def from_frame(
 
     Numbers and dates (as days) are standardised. Text and boolean columns are one-hot encoded, or become a single
     feature if they have two values. Rows without a group, client, time or ID are dropped, and those without an
-    outcome reach only semi-supervised methods.
+    outcome reach only semi-supervised methods. Persons' names and IDs are left out.
     `task.report` summarises what was done. For regression, many correlated features are also shrunk by a common factor,
     which keeps the default learning rate stable.
 
@@ -90,6 +92,7 @@ def from_frame(
         sensitive: The column with the sensitive attribute, whose groups are compared.
         client: The column that assigns each row to a client. It is not a feature.
         exclude: Further columns that are not features.
+        include: Columns that are features although they seem to identify persons or to number the rows.
         missing: "category" makes missing text a separate category, and fills missing numbers with the median and adds
             an indicator feature. "drop" drops rows with missing values.
         withhold: Exclude the sensitive column from the features.
@@ -119,7 +122,7 @@ def from_frame(
         The task, for `fl.Experiment(task=...)`.
 
     Raises:
-        BadInput: For unknown columns, text columns with more than 100 distinct values (exclude IDs), more than 10
+        BadInput: For unknown columns, text columns with more than 100 distinct values, more than 10
             groups, fewer than 10 rows, values that are not numbers, text, dates or booleans, and insufficient memory.
 
     Example:
@@ -138,6 +141,7 @@ def from_frame(
         "sensitive": sensitive,
         "client": client,
         "exclude": exclude,
+        "include": include,
         "missing": missing,
         "withhold": withhold,
         "test": test,
@@ -173,6 +177,7 @@ def from_frame(
     "client",
     "favourable",
     "exclude",
+    "include",
     "loss",
     "metrics",
     "positive",
@@ -296,8 +301,8 @@ def from_table(
         then = choices if read is load else choices | {"test": test}
         return made_as(read, then, by_mean=by_mean, all_rows=None)
 
-    def made_as(read: Callable[[], Table], then: dict[str, Any], **rules: Any) -> str:
-        planned_then = replace(plan(read(), **_planning(then)), bounds_tails=False, **rules)
+    def made_as(read: Callable[[], Table], then: dict[str, Any], bounds_tails: bool = False, **rules: Any) -> str:
+        planned_then = replace(plan(read(), **_planning(then), keeps_persons=True), bounds_tails=bounds_tails, **rules)
         old, its_schema = frame_task(planned_then, name, False, _options(then), then)
         if schema_of(old) is None:
             put_schema(old, its_schema)
@@ -310,6 +315,8 @@ def from_table(
         earlier_read_as(task, partial(read_as, load, by_mean=False))
     if planned.kind == "regression":
         earlier_read_as(task, partial(made_as, load, choices))
+    if planned.omits_persons:
+        earlier_read_as(task, partial(made_as, load, choices, bounds_tails=True))
     return made_by(task, "fl.from_frame(frame, ", choices, name)
 
 
@@ -351,6 +358,7 @@ def made_by(task: Arrays, start: str, choices: dict, name: str) -> Arrays:
         "sensitive": None,
         "client": None,
         "exclude": (),
+        "include": (),
         "missing": "category",
         "withhold": True,
         "keep_rows": False,

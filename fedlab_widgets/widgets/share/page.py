@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
 from ...core.events import Started
-from ...core.files import write_whole
 from ...core.language import language, translate, translate_label
 from ...core.text import listed, without_folders
+from ...core.user_files import write_files
 from ...experiments.labels import slot_label
 from ...runs.comparison.pair import share_a_duration
 from ...runs.comparison.record import Record
@@ -137,11 +137,7 @@ def _save(path: Path, runs: Sequence[StoredRun], menus: Sequence[Menu], title: s
                "messages": list(pool), "names": names, "styles": chips.styles, "selected": chips.selected,
                "hidesCounts": disclosure.hides_counts}
     html = _html(str(title or translate("Federated learning results")), content)
-    try:
-        write_whole(path, [html.encode(errors="replace")])
-    except (OSError, ValueError) as error:   # ValueError: a null character
-        raise BadInput(f"path = {str(path)!r} cannot be written ({error}); check the folder, its permissions "
-                       "and the free disk space") from None
+    write_files({path: html.encode(errors="replace")})
     return path
 
 

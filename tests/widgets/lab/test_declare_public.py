@@ -86,3 +86,27 @@ def test_without_the_table_the_schema_is_shown_as_code(screen, monkeypatch):
     export = page.lab.keep.model
     export.save()
     assert "fl.Schema(" in export.status.value and export.declare.layout.display == "none"
+
+
+SCRIPT = """
+import asyncio, sys
+import fedlab_widgets as fl
+from tests.widgets.lab.test_declare_public import VISITS, private
+sys.argv[0] = "declared.ipynb"
+lab = fl.Lab(private(fl.from_frame(VISITS, "ill")), {out!r})
+lab.bar.speed.value = 0.0
+wait = lambda: asyncio.run(lab.wait(120))
+if lab.board.controls["restore"]:
+    lab.board._handle_custom_msg({{"op": "restore"}}, [])
+    lab.experiment = lab.experiment.changed(rounds=2)
+    lab.start()
+else:
+    lab.start(), wait(), lab.keep.model.save(), lab.keep.model.declare.button.click()
+print(len(wait().rows), lab.run.experiment.task.made_by)
+"""
+
+
+@pytest.mark.slow
+def test_the_schema_returns_after_a_restart_and_trains_again(python, tmp_path):
+    before, after = (python(SCRIPT.format(out=str(tmp_path))).split(maxsplit=1) for _ in range(2))
+    assert (before[0], after[0]) == ("1", "2") and before[1] == after[1] and "fl.Schema(" in after[1]
