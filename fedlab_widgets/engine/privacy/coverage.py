@@ -50,7 +50,7 @@ def _fitted_locally(record: PrivacyRecord) -> tuple[str, ...]:
     is_fitted = {
         LOCAL_LAYERS: implements(e.distribute, "kept") and not e.distribute.pools,
         PERSONALISED_MODELS: e.personalised or e.distribute.keeps_models,
-        LOCAL_THRESHOLDS: any(part.decides and part.stays for part in e.fairness),
+        LOCAL_THRESHOLDS: any(part._has_local_thresholds for part in e.fairness),
         ADAPTED_MODELS: e.adaptation_steps,
     }
     return tuple(name for name, applies in is_fitted.items() if applies)

@@ -62,7 +62,7 @@ def unsupported(e: Any) -> Iterator[Problem]:
             reason = "a site runs no code that it is sent"
             if part.slot == "net":
                 fix = "put the model into a file that the operators install, and pass fl.ModelFile.of('net.py')"
-        elif part in [each for each in e.fairness if each.decides and each.stays]:
+        elif part in [each for each in e.fairness if each._has_local_thresholds]:
             reason, fix = "the run would not learn the sites' thresholds", "use scope='global' or 'both'"
         elif private or path == "encode" and e.encode.sums:
             reason, fix = SIMULATED, "use local=fl.PrivateSGD(), for which each site draws secret noise"
