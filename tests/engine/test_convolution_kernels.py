@@ -14,7 +14,7 @@ from fedlab_widgets.runs.preparation import ready
 
 from .test_traced_models import SGD, one_round
 
-SHAPE, PRIVATE = (3, 23, 25), fl.PrivateSGD(batch=4, clip=0.9, noise_multiplier=1.0)
+SHAPE, PRIVATE = (3, 23, 25), fl.PrivateSGD(batch=4, clip=0.9, noise_multiplier=1.0, secret_noise=False)
 
 
 def block(*arguments, hop=2, **options):
@@ -82,7 +82,8 @@ def test_settings(check, local, changes, whole):
 
 @pytest.mark.slow
 def test_a_batch_of_several_blocks(check):
-    assert check("opacus", fl.PrivateSGD(batch=165, clip=0.9, noise_multiplier=1.0), sizes=(165,)) == (False, 2)
+    local = fl.PrivateSGD(batch=165, clip=0.9, noise_multiplier=1.0, secret_noise=False)
+    assert check("opacus", local, sizes=(165,)) == (False, 2)
 
 
 @pytest.mark.slow

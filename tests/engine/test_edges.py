@@ -64,7 +64,7 @@ def test_a_client_without_samples_is_left_out_of_the_training_loss(line):
 
 @pytest.mark.slow
 def test_an_empty_private_round_releases_noise_only(some, played):
-    e = rare(some, privatise=fl.Gaussian(clip=0.5, noise_multiplier=0.8, delta=1e-5),
+    e = rare(some, privatise=fl.Gaussian(clip=0.5, noise_multiplier=0.8, delta=1e-5, secret_noise=False),
              aggregate=fl.Mean(weights="uniform", denominator="expected"))
     plan, steps = played(e, fl.Stacked(4))
     model = models(steps) | {0: begin(plan).model}

@@ -70,7 +70,7 @@ METHODS = {
                          "aggregate": fl.Median()},
     "attacks-adam": {"attack": fl.SignFlip(liars=0.3), "server": fl.Adaptive()},
     "flip-kept": {"attack": fl.LabelFlip(liars=(1, 4)), "distribute": fl.KeepLayers(layers=("3.*",))},
-    "private": {"privatise": fl.Gaussian(clip=0.5, noise_multiplier=1.0),
+    "private": {"privatise": fl.Gaussian(clip=0.5, noise_multiplier=1.0, secret_noise=False),
                 "aggregate": fl.Mean(weights="uniform", denominator="expected"),
                 "schedule": fl.Lockstep(sampler=fl.Full()), "partition": fl.Dirichlet(clients=8, alpha=0.4)},
 }

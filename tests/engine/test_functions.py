@@ -35,8 +35,10 @@ def mean(updates, weights):
 COMPOSITIONS = {
     "sampling": {"schedule": fl.Lockstep(sampler=fl.Poisson(q=0.5))}, "partition": {"partition": fl.Rotated()},
     "backdoor": {"attack": fl.Backdoor()}, "alie": {"attack": fl.ALIE()}, "codec": {"encode": fl.Quantise()},
-    "central dp": {"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
-    "local dp": {"privatise": fl.LocalNoise()}, "personal layers": {"distribute": fl.KeepLayers(layers=["3.*"])}}
+    "central dp": {"privatise": fl.Gaussian(secret_noise=False),
+                   "aggregate": fl.Mean(weights="uniform", denominator="expected")},
+    "local dp": {"privatise": fl.LocalNoise(secret_noise=False)},
+    "personal layers": {"distribute": fl.KeepLayers(layers=["3.*"])}}
 
 
 @pytest.mark.slow

@@ -20,6 +20,10 @@ from .relatives import PRIVATE, RELATIVES, SHAPE
 SGD = fl.SGD(lr=0.05, batch=8, momentum=0.5, weight_decay=0.01)
 
 
+def seeded_dp_sgd(**settings):
+    return fl.PrivateSGD(noise_multiplier=1.0, secret_noise=False, **settings)
+
+
 def experiment(name, sizes=(22, 13, 7), loss=None, **changes):
     torch.manual_seed(0)
     *clients, test = (TensorDataset(torch.randn(n, *SHAPE), torch.arange(n) % 3) for n in (*sizes, 12))
@@ -83,8 +87,7 @@ def test_sgd_on_other_models(name):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", PRIVATE)
 def test_dp_sgd(name):
-    assert_equals_plain(experiment(name, (9, 5), local=fl.PrivateSGD(batch=4, clip=0.9, noise_multiplier=1.0)),
-                        PRIVATE[name][0])
+    assert_equals_plain(experiment(name, (9, 5), local=seeded_dp_sgd(batch=4, clip=0.9)), PRIVATE[name][0])
 
 
 METHODS = {
@@ -138,7 +141,7 @@ def test_without_a_compiler(monkeypatch):
 @pytest.mark.slow
 @pytest.mark.parametrize("name, changes", [
     ("mlp, dropout", {}), ("lenet", {}), ("resnet", {}),
-    ("opacus, dropout", {"sizes": (200,), "local": fl.PrivateSGD(batch=170, steps=2, noise_multiplier=1.0)})])
+    ("opacus, dropout", {"sizes": (200,), "local": seeded_dp_sgd(batch=170, steps=2)})])
 def test_threads_change_no_bit(name, changes):
     e = experiment(name, precision="float32", **changes)
     torch.testing.assert_close(trained(e, fl.OneByOne(1))[1], trained(e, fl.OneByOne(3))[1], rtol=0, atol=0)
@@ -146,7 +149,7 @@ def test_threads_change_no_bit(name, changes):
 
 @pytest.mark.slow
 def test_blocks_of_a_large_batch_are_clipped_like_single_samples():
-    e = experiment("opacus, dropout", (120,), local=fl.PrivateSGD(batch=100, steps=1, clip=0.9, noise_multiplier=1.0))
+    e = experiment("opacus, dropout", (120,), local=seeded_dp_sgd(batch=100, steps=1, clip=0.9))
     assert_equals_plain(e, "traced")
 
 

@@ -44,9 +44,10 @@ def test_other_draws_are_the_same_on_every_device(gpu, draw, portable, revision,
 
 
 @pytest.mark.parametrize("changes, operator", [
-    ({"privatise": fl.Gaussian(noise_multiplier=1.0), "schedule": fl.Lockstep(sampler=fl.Poisson(q=0.8)),
+    ({"privatise": fl.Gaussian(noise_multiplier=1.0, secret_noise=False),
+      "schedule": fl.Lockstep(sampler=fl.Poisson(q=0.8)),
       "aggregate": fl.Mean(weights="uniform", denominator="expected")}, "normal_"),
-    ({"privatise": fl.LocalNoise(noise_multiplier=0.01)}, "normal_"),
+    ({"privatise": fl.LocalNoise(noise_multiplier=0.01, secret_noise=False)}, "normal_"),
     ({"attack": fl.GaussianNoise(std=0.01, liars=(1,))}, "normal_"), ({"encode": fl.Quantise()}, "uniform_")],
     ids=["central", "local", "attack", "codec"])
 def test_runs_use_it_from_revision_2_in_any_chunks(gpu, some, tmp_path, changes, operator):

@@ -167,7 +167,8 @@ def test_attention_equals_the_fused_function(options):
 
 
 @pytest.mark.parametrize("net, local", [
-    (cnn, SGD), (dropout_only, fl.PrivateSGD(batch=2, steps=2, noise_multiplier=1.0))], ids=["sgd", "dp"])
+    (cnn, SGD), (dropout_only, fl.PrivateSGD(batch=2, steps=2, noise_multiplier=1.0, secret_noise=False))],
+    ids=["sgd", "dp"])
 def test_results_do_not_depend_on_the_chunk(gpu, net, local):
     with gpu():
         plan, executor = ready(experiment(net, local), None, "cuda")
@@ -258,7 +259,7 @@ def test_private_gradients_are_clipped_one_by_one_with_masks_of_their_own(gpu):
         return Applying(lambda m, h: F.dropout(h, 0.5, m.training))
 
     with gpu():
-        world = prepare(e := experiment(net, fl.PrivateSGD(noise_multiplier=1.0)),
+        world = prepare(e := experiment(net, fl.PrivateSGD(noise_multiplier=1.0, secret_noise=False)),
                         world_of(e, torch.device("cuda", 0))).world
         w = world.layout.flatten(world.net, world.dtype, world.device).repeat(2, 1)
         x, y = world.shards.gather(torch.arange(10).view(2, 5))
@@ -283,9 +284,9 @@ def test_private_gradients_are_clipped_one_by_one_with_masks_of_their_own(gpu):
 def test_private_training_equals_plain_pytorch(gpu, monkeypatch, limits):
     for name, value in limits.items():
         monkeypatch.setattr(clipped_gradients, name, value)
+    local = fl.PrivateSGD(batch=3, steps=2, clip=0.5, noise_multiplier=1.0, secret_noise=False)
     with gpu():
-        assert_equals_plain(experiment(lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.Flatten(), nn.Linear(8, 3)),
-                                       fl.PrivateSGD(batch=3, steps=2, clip=0.5, noise_multiplier=1.0)))
+        assert_equals_plain(experiment(lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.Flatten(), nn.Linear(8, 3)), local))
 
 
 @pytest.mark.release
@@ -293,7 +294,7 @@ def test_private_training_keeps_class_weights(gpu):
     task = {"loss": nn.CrossEntropyLoss(torch.tensor([0.1, 0.2, 5.0]))}
     with gpu():
         assert_equals_plain(experiment(lambda: frozen()[:4].append(nn.Linear(8, 3)),
-                                       fl.PrivateSGD(batch=3, steps=2, noise_multiplier=1.0),
+                                       fl.PrivateSGD(batch=3, steps=2, noise_multiplier=1.0, secret_noise=False),
                                        task=task))
 
 

@@ -19,9 +19,9 @@ from fedlab_widgets.runs.store.run_folder import INITIAL
 
 X = torch.randn(60, 6, generator=torch.Generator().manual_seed(0))
 Y = torch.arange(60) % 3
-DP_SGD = {"local": fl.PrivateSGD(noise_multiplier=1.0, steps=2, batch=8)}
+DP_SGD = {"local": fl.PrivateSGD(noise_multiplier=1.0, steps=2, batch=8, secret_noise=False)}
 CLIENT_DP = {
-    "privatise": fl.Gaussian(noise_multiplier=0.1),
+    "privatise": fl.Gaussian(noise_multiplier=0.1, secret_noise=False),
     "aggregate": fl.Mean(weights="uniform", denominator="expected"),
 }
 SIZES = {"hidden_size": 8, "num_hidden_layers": 1, "num_attention_heads": 2, "intermediate_size": 8, "num_labels": 3}

@@ -1,10 +1,11 @@
 """What clients start from, what travels, and what stays at home."""
 
+import math
+
 import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.problem import Problem
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.execution.executors import Stacked
@@ -28,10 +29,10 @@ def test_broadcast_shows_everyone_the_same_row():
 
 
 @pytest.mark.parametrize("mechanism", [fl.CentralDP(), fl.LocalDP()])
-@pytest.mark.parametrize("layers, warns", [("*", True), ("*bias", False)])
-def test_a_mechanism_warns_if_no_update_is_sent(mechanism, layers, warns):
-    notes = plan(fl.LocalLayers(layers=[layers]), privatise=mechanism).notes
-    assert any(isinstance(note, Problem) and note.paths == ("privatise",) for note in notes) == warns
+@pytest.mark.parametrize("layers, is_sent", [("*", False), ("*bias", True)])
+def test_epsilon_is_infinite_if_no_update_is_sent(mechanism, layers, is_sent):
+    guarantee, = fl.privacy_guarantees(plan(fl.LocalLayers(layers=[layers]), privatise=mechanism).experiment)
+    assert math.isfinite(guarantee.epsilon) == is_sent
 
 
 def test_kept_layers_stay_at_home():

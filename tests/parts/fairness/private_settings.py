@@ -8,6 +8,7 @@ import numpy as np
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.spec.secrecy import with_seeded_noise
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.parts import private_release
@@ -39,7 +40,7 @@ def task():
 def experiment(mechanism, fairness, **changes):
     evaluate = fl.Evaluation(every=ROUNDS, readings=("accuracy", "gaps"), record_updates=False)
     plain = fl.Experiment(task=task(), net=fl.Logistic(), local=fl.SGD(steps=3), rounds=ROUNDS, evaluate=evaluate)
-    return plain.changed(**{"fairness": fairness} | MECHANISMS.get(mechanism, {}) | changes)
+    return with_seeded_noise(plain.changed(**{"fairness": fairness} | MECHANISMS.get(mechanism, {}) | changes))
 
 
 def planned(e):

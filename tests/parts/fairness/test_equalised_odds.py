@@ -74,7 +74,7 @@ def test_it_equals_fairlearn_in_the_history_the_predictions_and_the_export(priva
 
 @pytest.mark.slow
 def test_labels_that_the_noise_hides_leave_the_model_as_it_is(tmp_path):
-    e = experiment(600).changed(fairness=ODDS, local=fl.PrivateSGD(steps=20, epsilon=3))
+    e = experiment(600).changed(fairness=ODDS, local=fl.PrivateSGD(steps=20, epsilon=3, secret_noise=False))
     run = fl.run(e, tmp_path / "run")
     assert (run.predict().predictions == run.predict(thresholds=False).predictions).all()
 

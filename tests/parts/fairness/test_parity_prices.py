@@ -91,6 +91,6 @@ def test_with_class_weights_a_batch_gives_the_statistics_of_single_samples(name)
 @pytest.mark.slow
 def test_the_kernel_prices_several_classes_and_groups():
     task = fl.from_arrays(X, X[:, :3].argmax(1), X[:, 1:].argmax(1), validation=0)
-    local = fl.PrivateSGD(steps=3, batch=8, clip=3, noise_multiplier=0.1)
+    local = fl.PrivateSGD(steps=3, batch=8, clip=3, noise_multiplier=0.1, secret_noise=False)
     e = experiment(task=task, partition=fl.IID(clients=2), local=local, fairness=fl.ParityPrices())
     torch.testing.assert_close(trained(e), trained(e, fl.OneByOne(plain=True)))

@@ -157,13 +157,14 @@ def test_every_client_spends_its_own_budget(multipliers, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("noise", [{}, {"local.noise_multiplier": 2.0}])
+@pytest.mark.parametrize("noise", [{"local.budget_rounds": 6}, {"local.noise_multiplier": 2.0}])
 def test_an_extended_run_keeps_its_noise_and_reports_the_larger_epsilon(noise, multipliers, tmp_path):
     with drawn() as releases:
         first = fl.run(experiment("dp-sgd", "fair_batch", **noise), out=tmp_path / "run", progress=False)
         before = first.history.epsilon.tolist()
         done = first.resume(rounds=6, progress=False)
-    assert len({z for _, z, _ in releases}) == 1 and (not noise or {*multipliers.values()} == {2.0})
+    assert len({z for _, z, _ in releases}) == 1
+    assert "local.budget_rounds" in noise or {*multipliers.values()} == {2.0}
     assert done.history.epsilon.tolist()[:ROUNDS] == before
     expected = max(each_clients_epsilon(done, releases, multipliers))
     assert done.history.epsilon.iloc[-1] == pytest.approx(expected, rel=5e-3) and expected > before[-1]

@@ -21,7 +21,7 @@ OPTIMISERS = {
     "scaffold": fl.SGD(batch=4, steps=5, momentum=0.5, correct=(fl.ControlVariate(), fl.L1Penalty())),
     "adam": fl.Adam(lr=0.05, batch=4, weight_decay=0.1, clip=0.3, schedule="exponential"),
     "adamw": fl.AdamW(lr=0.05, batch=4, steps=5, correct=fl.DynamicRegulariser(), keep=True),
-    "private": fl.PrivateSGD(batch=3, clip=0.3, schedule="linear", noise_multiplier=1.0)}
+    "private": fl.PrivateSGD(batch=3, clip=0.3, schedule="linear", noise_multiplier=1.0, secret_noise=False)}
 
 
 def arguments(local):

@@ -53,8 +53,9 @@ def no_last_bias():
 
 
 def experiment(changes):
-    return fl.Experiment(task=task(), net=fl.MLP(hidden=(19,)), precision="float64", rounds=2,
-                         local=fl.PrivateSGD(epochs=1, batch=8, clip=1.5, noise_multiplier=0.3)).changed(**changes)
+    local = fl.PrivateSGD(epochs=1, batch=8, clip=1.5, noise_multiplier=0.3, secret_noise=False)
+    e = fl.Experiment(task=task(), net=fl.MLP(hidden=(19,)), precision="float64", rounds=2, local=local)
+    return e.changed(**changes)
 
 
 def trained(changes, executor=None):

@@ -29,10 +29,11 @@ def experiment(loss=None, outputs=2, bias=True, **local):
     torch.manual_seed(0)
     *clients, test = (TensorDataset(torch.randn(n, 5), torch.arange(n) % 2) for n in (13, 30, 3, 9, 12))
     net = nn.Sequential(nn.Linear(5, 7, bias), nn.Tanh(), nn.Linear(7, 3), nn.ReLU(), nn.Linear(3, outputs))
+    settings = {"lr": 0.1, "epochs": 1, "batch": 4, "clip": 0.8, "noise_multiplier": 1.0, "secret_noise": False}
     return fl.Experiment(
         task=fl.from_datasets(clients, test=test, validation=0, loss=loss),
         net=net,
-        local=fl.PrivateSGD(**{"lr": 0.1, "epochs": 1, "batch": 4, "clip": 0.8, "noise_multiplier": 1.0} | local),
+        local=fl.PrivateSGD(**settings | local),
     )
 
 

@@ -334,7 +334,7 @@ def test_no_overflow_escapes_clipping_at_a_site(name, unit, value, monkeypatch):
 @pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"method": Unchanged()}, {"unit": "person"}], ids=["task", "method", "person"])
 def test_a_resumed_run_is_bit_identical(changes, tmp_path):
-    settings = {"precision": "float32", "local.batch": 3, "local.noise_multiplier": 1.0}
+    settings = {"precision": "float32", "local.batch": 3, "local.noise_multiplier": 1.0, "local.secret_noise": False}
     e = experiment(mlp(nn.GELU(), nn.Dropout(0.3)), focal, **changes, **settings)
     whole = fl.run(e.changed(rounds=3), tmp_path / "whole", progress=False)
     resumed = fl.run(e, tmp_path / "resumed", progress=False).resume(rounds=3, progress=False)

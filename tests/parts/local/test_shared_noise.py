@@ -103,7 +103,7 @@ def test_a_sum_of_too_few_updates_is_neither_opened_nor_applied(encode, monkeypa
         return unmask(session, total, ids)
 
     monkeypatch.setattr(Session, "opened", spy)
-    e = e.changed(encode=encode)
+    e = e.changed(encode=encode, **{"local.secret_noise": False})  # so that each run continues the one before
     states = [fl.run(e.changed(**{"local.budget_rounds": 12}, rounds=r), progress=False) for r in (1, 2, 3, 4, 5, 6)]
     models = [torch.zeros(2, 3), *(next(run.model().parameters()) for run in states)]
     has_moved = [not torch.equal(before, after) for before, after in zip(models, models[1:], strict=False)]

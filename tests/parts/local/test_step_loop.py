@@ -209,7 +209,7 @@ def test_a_correction_changes_neither_the_noise_nor_epsilon(tmp_path):
     def epsilons(e):
         return [*fl.run(e, tmp_path / str(len([*tmp_path.iterdir()])), progress=False).history.epsilon.dropna()[1:]]
 
-    plain = experiment(seeded(mlp), fl.PrivateSGD(steps=1, batch=2, noise_multiplier=1.0))
+    plain = experiment(seeded(mlp), fl.PrivateSGD(steps=1, batch=2, noise_multiplier=1.0, secret_noise=False))
     for correct in (fl.Proximal(mu=MU), fl.NormaliseSteps()):
         e = plain.changed(**{"local.correct": correct})
         torch.testing.assert_close(trained(e)[0], trained(plain)[0], rtol=0, atol=1e-12)
@@ -217,7 +217,7 @@ def test_a_correction_changes_neither_the_noise_nor_epsilon(tmp_path):
 
 
 def test_ditto_under_dp_sgd_leaves_the_global_model_as_it_is():
-    e = experiment(seeded(mlp), fl.PrivateSGD(steps=2, batch=2, noise_multiplier=1.0))
+    e = experiment(seeded(mlp), fl.PrivateSGD(steps=2, batch=2, noise_multiplier=1.0, secret_noise=False))
     assert torch.equal(trained(e.changed(personalise=fl.OwnModel()))[0], trained(e)[0])
 
 

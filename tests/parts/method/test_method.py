@@ -23,7 +23,8 @@ from ...gpu.stand_in import Card
 
 CLIENTS = [list(range(a, b)) for a, b in ((0, 20), (20, 65), (65, 96), (96, 160))]
 UNIFORM = fl.Mean(weights="uniform")
-CENTRAL = {"privatise": fl.Gaussian(epsilon=3), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
+CENTRAL = {"privatise": fl.Gaussian(epsilon=3, secret_noise=False),
+           "aggregate": fl.Mean(weights="uniform", denominator="expected")}
 
 
 @cache
@@ -233,7 +234,8 @@ def test_each_client_gets_its_own_copy_of_its_own_messages(go):
 @pytest.mark.slow
 @pytest.mark.parametrize("changes", [
     {"net": net(norm=True)}, {"encode": fl.TopK(fraction=0.1)}, {"attack": fl.SignFlip(liars=(1,))},
-    {"privatise": fl.LocalNoise(noise_multiplier=1.0)}], ids=["batch norm", "top-k", "attack", "local DP"])
+    {"privatise": fl.LocalNoise(noise_multiplier=1.0, secret_noise=False)}],
+    ids=["batch norm", "top-k", "attack", "local DP"])
 def test_replies_hold_the_models_that_were_aggregated(go, changes):
     class Again(fl.Method):
         def after(self, server, replies):

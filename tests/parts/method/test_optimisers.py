@@ -19,7 +19,7 @@ from .test_method import CLIENTS, UNIFORM, Net, digits, experiment, flat, kinds,
 go = test_method.go
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 
-PRIVATE = fl.PrivateSGD(lr=0.2, steps=2, batch=4, noise_multiplier=1.0)
+PRIVATE = fl.PrivateSGD(lr=0.2, steps=2, batch=4, noise_multiplier=1.0, secret_noise=False)
 OPTIMISERS = {
     "momentum": fl.SGD(momentum=0.9, keep_momentum=True, clip=0.3, weight_decay=0.01, schedule="cosine", lr_end=0.2),
     "stragglers": fl.SGD(epochs=3, stragglers=0.7),
@@ -201,7 +201,7 @@ def test_privacy_is_that_of_the_held_optimiser(go):
         client.state["head"] = model.head.state_dict()
         return {"loss": loss}
 
-    base = fl.PrivateSGD(steps=2, batch=4, epsilon=5)
+    base = fl.PrivateSGD(steps=2, batch=4, epsilon=5, secret_noise=False)
     ours, fedavg = go(method(train=train)(base_optimiser=base)), go(base)
     same(ours, fedavg, 1e-10)
     assert ours.experiment.is_private and ours.history.epsilon.tolist() == fedavg.history.epsilon.tolist()

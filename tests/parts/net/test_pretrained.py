@@ -293,9 +293,8 @@ def test_any_model_predicts_images_as_it_was_trained(files, refused):
 
 @pytest.mark.slow
 def test_a_new_kernel_resumes_without_loading_the_backbone(files, tmp_path):
-    e = experiment(
-        net=fl.Pretrained(tiny_vit(tmp_path / "model")), local=fl.PrivateSGD(lr=0.1, epochs=1, noise_multiplier=1)
-    )
+    local = fl.PrivateSGD(lr=0.1, epochs=1, noise_multiplier=1, secret_noise=False)
+    e = experiment(net=fl.Pretrained(tiny_vit(tmp_path / "model")), local=local)
     fl.run(e.changed(rounds=2), "run", progress=False)
     script = """
 import sys, fedlab_widgets as fl

@@ -52,6 +52,7 @@ def test_the_settings_are_kept_and_earlier_runs_keep_their_noise():
 @pytest.mark.slow
 def test_only_the_global_model_is_exported_with_an_epsilon(tmp_path):
     run = fl.run(PRIVATE.changed(personalise=fl.FineTune()), out=tmp_path / "run")
-    for client in (None, 0):
-        about = json.loads((run.save_model(tmp_path / str(client), client) / "model.json").read_bytes())
-        assert (about["privacy"]["guarantee"] == str(fl.privacy_guarantees(run)[0])) == (client is None)
+    shared, personal = (json.loads((run.save_model(tmp_path / str(client), client) / "model.json").read_bytes())
+                        for client in (None, 0))
+    assert shared["privacy"]["guarantee"] == str(fl.privacy_guarantees(PRIVATE)[0])
+    assert personal["privacy"].keys() == {"guarantee"} and personal["privacy"]["guarantee"].startswith("none")

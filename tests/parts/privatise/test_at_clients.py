@@ -91,7 +91,7 @@ def test_a_target_is_met_closely_and_unreachable_ones_are_refused():
 
 def test_local_noise_goes_with_any_aggregator_and_only_into_rows(line):
     # Updates 0.05 and 0.2 of the two clients, clipped at 0.1 and noised by 0.1 z n_k; the median of two is their mean.
-    plan = line(privatise=fl.LocalNoise(clip=0.1, noise_multiplier=2.0), aggregate=fl.Median())
+    plan = line(privatise=fl.LocalNoise(clip=0.1, noise_multiplier=2.0, secret_noise=False), aggregate=fl.Median())
     n = seeds.normals(plan.world.keys("local noise", 1, torch.arange(2)), 1, torch.float64)[:, 0]
     state, events = run_round(plan, begin(plan), Stacked(2), never)
     assert float(state.model[0]) == pytest.approx((0.05 + 0.1) / 2 + 0.2 * float(n.mean()), abs=1e-14)
@@ -208,7 +208,7 @@ def test_a_step_on_paper(line):
     # w = 0.1 (1 / 2) = 0.05. Client 1, row (1, 2): gradient -2, cut to -1, w = 0.1. Their mean: 0.075. With noise
     # z = 3: minus 0.1 * 3 n_0 / 2 for client 0, and 0.1 * 3 n_1 for client 1.
     def moved(z):
-        plan = line(local=fl.PrivateSGD(lr=0.1, steps=1, batch=8, clip=1.0, noise_multiplier=z))
+        plan = line(local=fl.PrivateSGD(lr=0.1, steps=1, batch=8, clip=1.0, noise_multiplier=z, secret_noise=False))
         return plan, float(run_round(plan, begin(plan), Stacked(2), never)[0].model[0])
 
     assert moved(0)[1] == pytest.approx(0.075, abs=1e-15)

@@ -74,7 +74,7 @@ def noisy_sum(path, x=X, y=Y, noise=0.0, revision=REVISION, **settings):
     else:
         groups = torch.arange(len(y)) % 2
         task = fl.from_arrays(x, y, groups, test=(x[:8] + 1, y[:8], groups[:8]), **options)
-    local = fl.PrivateSGD(lr=1, batch=100, steps=1, clip=CLIP, noise_multiplier=noise)
+    local = fl.PrivateSGD(lr=1, batch=100, steps=1, clip=CLIP, noise_multiplier=noise, secret_noise=False)
     e = fl.Experiment(task=task, net=model, local=local, partition=fl.IID(clients=1), rounds=1, precision="float64")
     e = e.changed(method=path.get("method", fl.FedAvg)()).changed(**settings)
     plan, executor = ready(e, path.get("executor"), "cpu", revision=revision)

@@ -118,8 +118,8 @@ def test_two_rounds_on_paper(line):
     """Clients 0 and 1 by turns; clip 0.1, z = 1, T = 2: c = (1, 1/2), each comes once, S^2 = 5/4. Client 0 sends 0.05.
     Client 1 sends 0.1 (2 - w), cut to 0.1 while w < 1. One client is expected a round.
     N_1 = Z_1, N_2 = Z_2 + Z_1 / 2, so round 2 adds Z_2 - Z_1 / 2."""
-    plan = line(privatise=CorrelatedNoise(clip=0.1, noise_multiplier=1.0, delta=0.1), aggregate=DP, rounds=2,
-                schedule=fl.Lockstep(sampler=InTurn(size=1)))
+    plan = line(privatise=CorrelatedNoise(clip=0.1, noise_multiplier=1.0, delta=0.1, secret_noise=False),
+                aggregate=DP, rounds=2, schedule=fl.Lockstep(sampler=InTurn(size=1)))
     key = seeds.fold(plan.world.keys("privacy noise", 0, 0), 0)
     z = seeds.normals(seeds.fold(key, torch.tensor([1, 2])), 1, torch.float64)[:, 0]
     d = 0.1 * math.sqrt(5 / 4)

@@ -51,14 +51,14 @@ def test_a_round_without_noise_is_clipped_and_divided_by_what_was_expected(line)
 
 def test_the_noise_of_a_round_goes_on_the_sum(line):
     # The same round with noise z * clip on the sum: 0.075 + 0.1 z n / 2, n the first normal of the round's key.
-    plan = line(privatise=fl.Gaussian(clip=0.1, noise_multiplier=3.0, delta=0.1), aggregate=DP)
+    plan = line(privatise=fl.Gaussian(clip=0.1, noise_multiplier=3.0, delta=0.1, secret_noise=False), aggregate=DP)
     n = float(seeds.normals(plan.world.keys("privacy noise", 1, 0), 1, torch.float64))
     w = float(run_round(plan, begin(plan), Stacked(2), never)[0].model[0])
     assert w == pytest.approx(0.075 + 0.1 * 3 * n / 2, abs=1e-14)
 
 
 def test_a_round_to_which_nobody_comes_releases_noise_only(line):
-    plan = line(privatise=fl.Gaussian(clip=0.1, noise_multiplier=3.0, delta=0.1), aggregate=DP,
+    plan = line(privatise=fl.Gaussian(clip=0.1, noise_multiplier=3.0, delta=0.1, secret_noise=False), aggregate=DP,
                 schedule=fl.Lockstep(dropout=0.999))
     state, events = run_round(plan, begin(plan), Stacked(2), never)
     n = float(seeds.normals(plan.world.keys("privacy noise", 1, 0), 1, torch.float64))

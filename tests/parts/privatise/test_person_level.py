@@ -47,7 +47,7 @@ def experiment(kept=slice(None), loss=None, ids=IDS, clients=1, **settings):
     test = X[:20] + 1, Y[:20], GROUP[:20]
     columns = (values[kept] for values in (X, Y, GROUP, IDS % clients))
     task = fl.from_arrays(*columns, test=test, validation=0, split_by_id=ids[kept].numpy(), loss=loss)
-    local = fl.PrivateSGD(unit="person", lr=1, steps=1, batch=None, clip=CLIP, noise_multiplier=0)
+    local = fl.PrivateSGD(unit="person", lr=1, steps=1, batch=None, clip=CLIP, noise_multiplier=0, secret_noise=False)
     return fl.Experiment(task=task, local=local, rounds=1, precision="float64").changed(**settings)
 
 
@@ -107,7 +107,7 @@ def test_mitigations_agree_on_all_paths_and_with_samples_that_are_persons(fairne
 @pytest.mark.slow
 @pytest.mark.parametrize("unit", ["person", pytest.param("sample", marks=pytest.mark.release)])
 def test_a_mock_gpu_agrees_with_the_cpu(unit):
-    local = fl.Adam(steps=2, batch=5).private(noise_multiplier=0.5, unit=unit)
+    local = fl.Adam(steps=2, batch=5).private(noise_multiplier=0.5, unit=unit, secret_noise=False)
     e = experiment(clients=2, rounds=2, local=local, fairness=(fl.ParityPrices(), fl.FairThresholds(gap="odds")))
     with Card():
         found = step(e, device="cuda")[1]
@@ -142,7 +142,8 @@ def test_epsilon_follows_from_the_steps_and_the_noise_that_were_drawn(monkeypatc
     monkeypatch.setattr(
         private_loop, "normals", lambda k, n, like: steps.append(len(k)) or like.new_ones(len(k), n) * 1e6
     )
-    e = experiment(rounds=3, net=fl.Logistic(), local=fl.SGD(epochs=2, batch=5, lr=1e-6).private(3, unit="person"))
+    local = fl.SGD(epochs=2, batch=5, lr=1e-6).private(3, unit="person", secret_noise=False)
+    e = experiment(rounds=3, net=fl.Logistic(), local=local)
     multiplier = float(step(e)[1].mean()) * 5 / e.local.clip / sum(steps)
     assert sum(steps) == 3 * 2 * PERSONS / 5
     event = dp_accounting.PoissonSampledDpEvent(5 / PERSONS, dp_accounting.GaussianDpEvent(multiplier))

@@ -82,7 +82,7 @@ def test_without_clipping_and_noise_it_takes_the_steps_of_torch(optimiser, path)
 @pytest.mark.parametrize("path", [{}, {"executor": fl.OneByOne(plain=True)}])
 def test_every_rule_gets_the_same_clipped_and_noisy_gradient(plain, path):
     """`test_class_weights.py` checks the sensitivity and the noise of that gradient."""
-    private = plain.private(noise_multiplier=2.0, clip=CLIP, steps=1, batch=100)
+    private = plain.private(noise_multiplier=2.0, clip=CLIP, steps=1, batch=100, secret_noise=False)
     start = nn.utils.parameters_to_vector(model_and_inputs(path, X)[0].parameters()).detach()
     weights = start.clone().requires_grad_()
     weights.grad = noisy_sum(path, noise=2.0) / len(Y)
@@ -92,7 +92,8 @@ def test_every_rule_gets_the_same_clipped_and_noisy_gradient(plain, path):
 
 @pytest.mark.slow
 def test_a_client_that_has_finished_adds_nothing_to_its_momentum():
-    e = experiment(local=fl.SGD(epochs=1, batch=4, momentum=0.9, keep_momentum=True).private(noise_multiplier=1))
+    optimiser = fl.SGD(epochs=1, batch=4, momentum=0.9, keep_momentum=True)
+    e = experiment(local=optimiser.private(noise_multiplier=1, secret_noise=False))
     torch.testing.assert_close(trained(e), trained(e, fl.OneByOne(plain=True)))
 
 
@@ -146,12 +147,13 @@ def test_sampled_clients_spend_the_target_by_the_noise_and_the_steps_that_they_t
 
 
 @pytest.mark.slow
-def test_statistics_share_that_target_and_an_extension_keeps_the_noise(tmp_path):
+def test_statistics_share_that_target_and_an_extension_is_refused(tmp_path):
     done = fl.run(sampled(fl.InTurn(size=1), fairness=fl.ParityPrices()), tmp_path / "run")
     before = fl.client_epsilons(done)
     assert before.epsilon.between(2.99, 3).all()
-    after = fl.client_epsilons(done.resume(rounds=12))
-    assert after.noise_multiplier.equals(before.noise_multiplier) and (after.epsilon > 3.3).all()
+    with pytest.raises(fl.BadInput, match="budget"):
+        done.resume(rounds=12)
+    assert fl.client_epsilons(fl.open_run(done.path)).equals(before)
 
 
 @pytest.mark.slow

@@ -26,6 +26,7 @@ from ...tiny_language import tiny_model, tiny_texts
 CLIP, SLACK = 0.01, 1 + 1e-6
 EXACT = fl.PrivateSGD(lr=1, batch=10_000, steps=1, clip=CLIP, noise_multiplier=0)
 NOISY = fl.PrivateSGD(lr=0.1, batch=8, steps=2, noise_multiplier=1.0)
+SEEDED = NOISY.model_copy(update={"secret_noise": False})
 DRAW = torch.Generator().manual_seed(0)
 X = torch.randn(48, 3, generator=DRAW)
 Y = (X[:, 0] > 0.5).long()
@@ -129,7 +130,8 @@ def test_datasets(name):
 def test_an_update_depends_on_its_own_client_only(name):
     def second_update(added):
         task, net = of_datasets(name, added, dropped=int(added))
-        local = fl.PrivateSGD(batch=12, steps=3, noise_multiplier=1.0)   # enough to draw the added sample
+        # Enough steps to draw the added sample.
+        local = fl.PrivateSGD(batch=12, steps=3, noise_multiplier=1.0, secret_noise=False)
         return next(fl.steps(fl.Experiment(task=task, net=net, local=local, rounds=1))).updates
 
     one, other = second_update(False), second_update(True)
@@ -359,7 +361,7 @@ def as_earlier(e, path, monkeypatch, rounds=None):
                                          ("class weights", False)])
 def test_an_affected_run_warns_and_resumes_as_it_began(name, wrong, tmp_path, monkeypatch):
     task, net = of_datasets(name)
-    e = fl.Experiment(task=task, net=net, local=NOISY, rounds=2)
+    e = fl.Experiment(task=task, net=net, local=SEEDED, rounds=2)
     with pytest.warns(UserWarning, match="is wrong" if wrong else "class weights"):
         whole = fl.open_run(as_earlier(e, tmp_path / "whole", monkeypatch))
         begun = fl.open_run(as_earlier(e, tmp_path / "begun", monkeypatch, rounds=1))

@@ -22,6 +22,7 @@ from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.contrib.bandits import lin_ucb
 from fedlab_widgets.contrib.label_privacy import bag_sgd
 from fedlab_widgets.core.spec.guarantee import WITHOUT_NOISE
+from fedlab_widgets.core.spec.secrecy import with_seeded_noise
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.parts import private_release
@@ -203,11 +204,11 @@ def bags(plan, seen):
     told = bag_sgd.told
     seen.append(released := torch.zeros(len(plan.world.shards.y), dtype=torch.float64))
 
-    def noised(world, first, y, epsilon):
+    def noised(world, first, y, epsilon, secret_key=None):
         real = first > 0   # padding points at position 0, as the first bag does
         real |= (y == world.shards.y[:y.shape[-1]]).all(-1)
         released[first[real]] = told(world, first, y, None)[..., 0][real].double() * y.shape[-1]
-        return told(world, first, torch.zeros_like(y), epsilon)
+        return told(world, first, torch.zeros_like(y), epsilon, secret_key)
 
     return patch.object(bag_sgd, "told", noised)
 
@@ -304,7 +305,7 @@ def moved(mechanism, changes, stored=False):
     """The largest change of a noise step's input, in sensitivities; None if it is refused or claims no noise."""
     make, step, neighbour, order = MECHANISMS[mechanism]
     try:
-        e = make().changed(**changes)
+        e = with_seeded_noise(make().changed(**changes))   # both runs must draw the same noise
         if e.attack is not None:
             e = e.changed(**{"attack.liars": (5, 6, 7)})
         plan = prepare(e, world_of(e, torch.device("cpu")), stored=stored)

@@ -50,7 +50,7 @@ def test_metrics_equal_those_of_scikit_learn_and_change_no_weight():
 def test_class_weights_under_dp_sgd_train_as_they_do_on_arrays():
     data = fl.HeartDisease().load()
     arrays = fl.from_arrays(data.x, data.y, client=data.client, test=(data.test_x, data.test_y), loss=WEIGHTED)
-    local = fl.SGD(lr=0.1, epochs=1).private(epsilon=3)
+    local = fl.SGD(lr=0.1, epochs=1).private(epsilon=3, secret_noise=False)
     settings = {"local": local, "rounds": 2, "evaluate": fl.Evaluation(validation=0)}
     runs = [
         fl.run(fl.Experiment(task=task, **settings), progress=False)
