@@ -18,6 +18,7 @@ from ..experiments.paths import has_path, value_at
 from ..parts.distribute.keep_layers import KeepLayers
 from ..parts.partition.by_group import ByGroup
 from ..parts.partition.iid import IID
+from ..parts.task.arrays import kept_like
 from .former_optimiser import former_epochs
 from .moved_recipes import MOVED, REVISED, former_recipe, present_recipe
 from .recipe_fallback import on_former_setting, origin_of, setting_that_fits, with_origin
@@ -71,7 +72,7 @@ def with_stored_values(
     cell: Experiment, changes: Changes, own: Collection[Experiment], others: Collection[Experiment]
 ) -> Experiment:
     """A combination with the values of its `own` stored runs, or if it is new, those that all `others` share."""
-    runs = own or [run for run in others if run.task == cell.task]
+    runs = own or [run for run in others if kept_like(run.task, cell.task) == cell.task]
     if not runs:
         return cell
     if own and changes.keys() & {"local", "net"}:

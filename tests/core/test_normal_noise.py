@@ -21,7 +21,7 @@ DRAWS = {
 
 @pytest.fixture
 def known_keys(monkeypatch):
-    monkeypatch.setattr(secret.os, "urandom", random.Random(0).randbytes)
+    monkeypatch.setattr(secret, "urandom", random.Random(0).randbytes)
 
 
 @pytest.mark.slow

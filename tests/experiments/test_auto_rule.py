@@ -72,7 +72,7 @@ def test_persons_count_in_the_place_of_samples():
     x, y = samples(1200, 4), np.arange(1200) % 2
     visits = fl.Experiment(task=fl.from_arrays(x, y, split_by_id=np.arange(1200) // 12))
     single = fl.Experiment(task=fl.from_arrays(x[:100], y[:100]))
-    assert numbers(private(visits, unit="person")) == numbers(private(single)) != numbers(private(visits))
+    assert numbers(private(visits)) == numbers(private(single)) != numbers(private(visits, unit="sample"))
 
 
 @pytest.mark.slow
@@ -167,10 +167,12 @@ def test_the_lab_can_reset_a_chosen_rate_that_equals_the_usual_one():
 @pytest.mark.filterwarnings("ignore:local.epsilon = 0.1 is the budget for 2 rounds")
 def test_a_run_that_continues_keeps_its_numbers(noise, tmp_path):
     e = fl.Experiment(task=table(100, 40), local=fl.PrivateSGD(**noise), partition=fl.IID(clients=2), rounds=2)
+    e = e.changed(secret_noise=False)
     run = fl.run(e, tmp_path / "run")
     assert numbers(e.changed(rounds=4)) != numbers(e)
     assert numbers(run.branch(round=1, out=tmp_path / "branch", **{"local.clip": 1}).experiment) == numbers(e)
-    assert numbers(run.resume(rounds=4).experiment) == numbers(e)
+    if "noise_multiplier" in noise:  # a target allows no further rounds
+        assert numbers(run.resume(rounds=4).experiment) == numbers(e)
 
 
 @pytest.mark.slow

@@ -185,15 +185,6 @@ def test_fewer_rounds_keep_the_noise_of_a_target_epsilon(private):
 
 
 @pytest.mark.slow
-def test_more_rounds_keep_the_noise_of_a_target_epsilon():
-    parent = fl.run(SMALL.changed(rounds=3, **TARGET))
-    with pytest.warns(UserWarning, match="spend more"):
-        longer = parent.branch(2, rounds=4)
-    spent = fl.privacy_guarantees(longer)[0].by_round
-    assert spent[:3] == pytest.approx(fl.privacy_guarantees(parent)[0].by_round) and spent[3] > 4
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize(("private", "changes"), [
     (CENTRAL, {"privatise.clip": 0.1}), (CENTRAL, {"rounds": 7}), (TARGET, {"attack": ATTACK}),
     (DP_SGD, {"local.lr": 0.5, "local.clip": 0.5, "aggregate": fl.Median()}), (FTRL, {"local.lr": 0.5}),

@@ -106,12 +106,11 @@ def test_an_extended_run_equals_one_that_was_planned_longer(changes, tmp_path, s
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_epsilon_keeps_accumulating_at_the_same_noise(some, tmp_path, same_bits):
-    e = some(privatise=fl.Gaussian(epsilon=3), aggregate=fl.Mean(weights="uniform", denominator="expected"),
-             schedule=fl.Lockstep())
-    with pytest.warns(UserWarning, match="budget for 2 rounds"):
-        run = fl.run(e, tmp_path / "short").resume(rounds=4)
+    e = some(privatise=fl.Gaussian(noise_multiplier=2, secret_noise=False), schedule=fl.Lockstep(),
+             aggregate=fl.Mean(weights="uniform", denominator="expected"))
+    run = fl.run(e, tmp_path / "short").resume(rounds=4)
     direct = fl.run(run.experiment, tmp_path / "long")
-    assert run.history.epsilon[1] == pytest.approx(3, rel=0.01) and run.history.epsilon[3] > 4
+    assert run.history.epsilon[3] > run.history.epsilon[1] > 0
     assert run.history.epsilon.tolist() == direct.history.epsilon.tolist() and same_bits(run.path, direct.path)
 
 

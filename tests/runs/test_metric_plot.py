@@ -38,8 +38,7 @@ def test_each_unit_has_its_own_axis(tmp_path):
     assert list(lines[0].y) == pytest.approx(100 * run.history.accuracy.dropna())
 
 
-@pytest.mark.filterwarnings("ignore:.*centralised")
-@pytest.mark.parametrize("method, has_caveat", [(fl.FedAvg(), False), (fl.Centralised(), True)])
+@pytest.mark.parametrize("method, has_caveat", [(fl.FedAvg(), False), (fl.Ditto(), True)])
 def test_epsilon_has_the_terms_of_its_own_figure(tmp_path, method, has_caveat):
     run = fl.run(QUICK.changed(method=method, privatise=fl.CentralDP()), tmp_path / "run", progress=False)
     plot, figure = run.plot("epsilon"), run.figure("epsilon")

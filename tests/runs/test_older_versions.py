@@ -19,6 +19,7 @@ from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.types import Memory
 from fedlab_widgets.core.version import __version__
 from fedlab_widgets.engine.plan import begin
+from fedlab_widgets.parts.task.arrays import kept_like
 from fedlab_widgets.runs import preparation, run_settings, session
 from fedlab_widgets.runs.run import Run, resume
 from fedlab_widgets.runs.store import replay
@@ -256,10 +257,15 @@ def test_a_run_of_a_later_release_opens_as_it_was(scripts, unpacked, name):
             assert json.loads(run.experiment.to_json()) == json.loads(Path(folder, "spec.json").read_text("utf-8"))
 
 
+def kept_as(stored, new):
+    """Earlier releases copied arrays into their run folders by default, and new runs do not."""
+    return stored.model_copy(update={"task": kept_like(stored.task, new.task)})
+
+
 def assert_like_the_undisturbed(folder):
     run, undisturbed = fl.open_run(folder), fl.open_run(Path("finished", *folder.parts[1:]))
     assert_whole(run)
-    assert run.experiment == undisturbed.experiment
+    assert run.experiment == kept_as(undisturbed.experiment, run.experiment)
     for column in undisturbed.history.columns.intersection(["bytes_up", "bytes_down", "trips", "time"]):
         assert list(run.history[column]) == list(undisturbed.history[column])
     for column in undisturbed.history.columns.intersection(["loss", "update_norm", "epsilon", "norms"]):

@@ -5,6 +5,7 @@ import hashlib
 import json
 import runpy
 import shutil
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -15,8 +16,8 @@ from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.user_code import user_objects
 from fedlab_widgets.widgets.state import session as lab_session
 
-from .test_older_versions import lines, reported_runs, runs_in, skip_with_older_pydantic
-from .test_stored_edits import stored_spec
+from .test_older_versions import kept_as, lines, reported_runs, runs_in, skip_with_older_pydantic
+from .test_stored_edits import assert_only_the_seed_differs, delete_seeded_runs, is_now_secret, stored_spec
 
 pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 
@@ -63,7 +64,9 @@ def assert_ends_like_the_finished(before):
         expected = fl.open_run(Path("finished", *folder.parts[1:]))
         assert run.status == "finished"
         assert lines(folder).startswith(before.get(folder, b""))
-        assert run.experiment == expected.experiment
+        if is_now_secret(folder):
+            continue
+        assert run.experiment == kept_as(expected.experiment, run.experiment)
         torch.testing.assert_close(run.tensor("model"), expected.tensor("model"), rtol=1e-3, atol=1e-4)
         for column in expected.history.columns.intersection(["loss", "rmse", "update_norm", "epsilon", "bytes_up"]):
             assert list(run.history[column]) == pytest.approx(list(expected.history[column]), rel=1e-3, nan_ok=True)
@@ -84,11 +87,16 @@ def test_every_run_opens_as_it_was(script, name):
 def assert_killed_run_resumes(name):
     before = records("killed")
     assert "incomplete" in {fl.open_run(folder).status for folder in before}
-    fl.open_run("killed").resume(progress=False)
-    assert_ends_like_the_finished(before)
+    if is_now_secret("killed"):
+        with pytest.raises(fl.BadInput, match="seeded noise"):
+            fl.open_run("killed").resume(progress=False)
+        assert records("killed") == before
+    else:
+        fl.open_run("killed").resume(progress=False)
+        assert_ends_like_the_finished(before)
 
 
-@pytest.mark.parametrize("name", ["adamw", "private_dropout", "private_persons_dropout", "seeds_table"])
+@pytest.mark.parametrize("name", ["adamw", "private_dropout", "private_digits", "seeds_table"])
 def test_a_killed_run_resumes_to_the_earlier_result(name):
     assert_killed_run_resumes(name)
 
@@ -116,7 +124,7 @@ def assert_one_more_seed_reuses_the_sweep(script, name):
     added = {folder.with_name("seed-2") for folder in before if folder.name == "seed-0"}
     assert {*runs_in("finished")} == {*before, *added}
     for folder in added:
-        assert stored_spec(folder) == stored_spec(folder.with_name("seed-0")) | {"seed": 2}
+        assert_only_the_seed_differs(folder, 2)
 
 
 @pytest.mark.parametrize("name", ["sweep_adamw", "sweep_epsilon", "sweep_table"])
@@ -134,7 +142,9 @@ def assert_killed_sweep_finishes(script, name):
     before = records("killed")
     finished = [folder for folder in before if fl.open_run(folder).status == "finished"]
     assert len(finished) < len(before)
-    fl.sweep(**script["sweep_arguments"](name), out="killed", workers=1, progress=False)
+    repeat = partial(fl.sweep, **script["sweep_arguments"](name), out="killed", workers=1, progress=False)
+    delete_seeded_runs(repeat, before)
+    repeat()
     assert all(lines(folder) == before[folder] for folder in finished)
     assert_ends_like_the_finished(before)
 

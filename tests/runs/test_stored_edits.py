@@ -3,6 +3,7 @@
 import json
 import runpy
 import shutil
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -11,7 +12,14 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Started
 from fedlab_widgets.core.spec.part import _CATALOGUE
 
-from .test_older_versions import assert_like_the_undisturbed, lines, reported_runs, runs_in, skip_with_older_pydantic
+from .test_older_versions import (
+    assert_like_the_undisturbed,
+    kept_as,
+    lines,
+    reported_runs,
+    runs_in,
+    skip_with_older_pydantic,
+)
 
 pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 
@@ -44,6 +52,27 @@ def stored_spec(folder):
     return json.loads(Path(folder, "spec.json").read_text("utf-8"))
 
 
+def assert_only_the_seed_differs(folder, seed):
+    new, stored = (fl.open_run(each).experiment for each in (folder, folder.with_name("seed-0")))
+    assert stored_spec(folder) == json.loads(kept_as(stored, new).to_json()) | {"seed": seed}
+
+
+def delete_seeded_runs(repeat, before):
+    """A sweep is refused until the runs that began with seeded noise are deleted, as the error advises."""
+    begun = [folder for folder in before if before[folder] and fl.open_run(folder).status != "finished"]
+    if seeded := [*filter(is_now_secret, begun)]:
+        with pytest.raises(fl.BadInput, match="seeded noise"):
+            repeat()
+    for folder in seeded:
+        assert lines(folder) == before.pop(folder)
+        shutil.rmtree(folder)
+
+
+def is_now_secret(folder):
+    """These releases seeded all noise."""
+    return fl.open_run(folder).experiment._has_secret_noise
+
+
 @pytest.mark.parametrize("name", LATEST)
 def test_every_run_opens_as_it_was(name):
     for folder, then in reported_runs():
@@ -72,6 +101,11 @@ def assert_killed_run_resumes(name):
         skip_with_older_pydantic()
     before = lines("killed")
     assert fl.open_run("killed").status == "incomplete"
+    if is_now_secret("killed"):
+        with pytest.raises(fl.BadInput, match="seeded noise"):
+            fl.open_run("killed").resume(progress=False)
+        assert lines("killed") == before
+        return
     run = fl.open_run("killed").resume(progress=False)
     assert lines("killed").startswith(before)
     assert_like_the_undisturbed(Path("killed"))
@@ -102,7 +136,7 @@ def assert_one_more_seed_reuses_the_sweep(script, name):
     added = {folder.with_name(f"seed-{new_seed}") for folder in before}
     assert {Path("finished", folder) for folder in found.data.folder} == {*runs_in("finished")} == {*before, *added}
     for folder in added:
-        assert stored_spec(folder) == stored_spec(folder.with_name("seed-0")) | {"seed": new_seed}
+        assert_only_the_seed_differs(folder, new_seed)
 
 
 @pytest.mark.parametrize("name", ["sweep_optimisers", "sweep_own_sgd", "sweep_recipe_other_task", "krum_clients"])
@@ -121,11 +155,14 @@ def assert_killed_sweep_resumes(script, name):
         skip_with_older_pydantic()
     before = {folder: lines(folder) for folder in runs_in("killed")}
     assert "incomplete" in {fl.open_run(folder).status for folder in before}
-    fl.sweep(**script["sweep_arguments"](name), out="killed", workers=1, progress=False)
+    repeat = partial(fl.sweep, **script["sweep_arguments"](name), out="killed", workers=1, progress=False)
+    delete_seeded_runs(repeat, before)
+    repeat()
     assert [run.parts[1:] for run in runs_in("killed")] == [run.parts[1:] for run in runs_in("finished")]
     for folder in runs_in("killed"):
         assert lines(folder).startswith(before.get(folder, b""))
-        assert_like_the_undisturbed(folder)
+        if not is_now_secret(folder):
+            assert_like_the_undisturbed(folder)
 
 
 @pytest.mark.parametrize("name", ["sweep_wrapper_of_client_column", "sweep_methods", ERASED])
@@ -153,4 +190,4 @@ def test_a_new_row_trains_like_the_stored_ones(script, name):
     for _ in range(2):
         found = fl.sweep(**arguments, out="finished", workers=1, progress=False)
         stored, new = (fl.open_run(Path("finished", folder)).experiment for folder in found.data.folder)
-        assert new == stored.changed(**{"server.lr": 0.5})
+        assert new == kept_as(stored, new).changed(**{"server.lr": 0.5})

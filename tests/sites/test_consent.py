@@ -44,7 +44,8 @@ def test_a_run_that_one_site_does_not_accept_costs_nobody(obstacle, direct, decl
 
 def test_the_screen_has_the_cost_the_changed_settings_and_one_id(direct, declared):
     sites = direct(schema=declared, approve_all=False).approve()
-    run = sites.run(local=fl.PrivateSGD(epsilon=2, lr=0.25, epochs=1, batch=1000), fairness="parity_penalty")
+    local = fl.PrivateSGD(epsilon=2, lr=0.25, epochs=1, batch=1000, budget_rounds=3)
+    run = sites.run(local=local, fairness="parity_penalty")
     for rounds in (2, 3):
         run = run.resume(rounds=rounds, executor=sites.executor(approval=600), progress=False)
         assert run.status == "finished"

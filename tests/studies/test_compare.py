@@ -16,7 +16,8 @@ from fedlab_widgets.widgets.runs.runs_table import RunsTable
 pytestmark = pytest.mark.slow
 
 GAP = "parity_gap(b - a)"
-DP = {"privatise": fl.Gaussian(noise_multiplier=2.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
+DP = {"privatise": fl.Gaussian(noise_multiplier=2.0, secret_noise=False),
+      "aggregate": fl.Mean(weights="uniform", denominator="expected")}
 
 
 def experiment(favoured, groups="ab", **changes):

@@ -13,6 +13,7 @@ from fedlab_widgets.studies.privacy_tradeoff import PrivacyTradeoff
 from fedlab_widgets.studies.tradeoff_design import CLIPPING, NO_PRIVACY, WITH, WITHOUT, Design
 
 pytestmark = pytest.mark.slow
+SEEDED = fl.PrivateSGD(epsilon=1, secret_noise=False)
 
 
 def small(groups=("<a>", "b"), **changes):
@@ -25,13 +26,13 @@ def small(groups=("<a>", "b"), **changes):
 
 @pytest.fixture(scope="module")
 def found(tmp_path_factory):
-    return fl.privacy_tradeoff(small(), [1], seeds=2, out=tmp_path_factory.mktemp("tradeoff"), workers=1)
+    return fl.privacy_tradeoff(small(local=SEEDED), [1], seeds=2, out=tmp_path_factory.mktemp("tradeoff"), workers=1)
 
 
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_the_numbers_are_those_of_separate_runs(found, tmp_path):
     runs = [[fl.run(small(seed=seed, local=local, fairness=fl.FairThresholds()), out=tmp_path / f"{local.name}{seed}")
-             for seed in (0, 1)] for local in (fl.SGD(), fl.PrivateSGD(epsilon=1))]
+             for seed in (0, 1)] for local in (fl.SGD(), SEEDED)]
     row = found.table().set_index(["mitigation", "privacy"]).loc[WITH, "epsilon=1"]
     final = np.mean([run.history[["accuracy", "parity_gap"]].iloc[-1] for run in runs[1]], 0)
     assert [row.accuracy, row.gap, row.n] == pytest.approx([*final, 2])

@@ -32,7 +32,7 @@ THE_MODEL, LOCAL_LAYERS, PERSONALISED_MODELS = "the model", "local layers", "per
 LOCAL_THRESHOLDS, ADAPTED_MODELS = "local thresholds", "adapted models"
 SEEDED = "Noise and keys follow from the run's seed: this simulates the mechanism and protects no real data."
 SEEDED_MASKS = "The masks follow from the run's seed, so this only simulates the protocol."
-SECRET = "The noise is secret: it comes from the operating system, and not from the seed."
+SECRET = "The noise is secret: it comes from the operating system."
 
 
 class Caveat(NamedTuple):

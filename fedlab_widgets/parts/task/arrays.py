@@ -7,7 +7,7 @@ import ast
 import dataclasses
 import hashlib
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, ClassVar
 from weakref import finalize
 
 import numpy as np
@@ -59,6 +59,7 @@ class Arrays(Supervised):
     """
 
     label = "Your data"
+    _has_placeholders: ClassVar[bool] = True
 
     title: str = Field("my data", description="display name of the dataset")
     sha256: str = Field("", description="fingerprint of the data")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, cast
 
 from ...core.errors import BadInput
 from ...core.spec.part import parts_in
@@ -39,8 +39,8 @@ def refuse_undeclared(model: FinalModel, e: Experiment) -> None:
             raise BadInput(f"{REFUSED.format(net._fitted_to_clients)} {fix}")
     if model.schema and (task._has_schema or task.at_sites):
         _refuse_pooled_scales(task, model.schema)
-    elif model.schema and isinstance(model.task, Arrays):
-        raise _table_refusal(model.task, model.schema, protects_clients=e.privatise is not None)
+    elif model.schema:
+        raise _table_refusal(cast(Arrays, model.task), model.schema, protects_clients=e.privatise is not None)
     elif dict(model.task).get("target_std"):
         raise _target_refusal(model.task)
 

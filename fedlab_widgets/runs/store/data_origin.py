@@ -16,8 +16,8 @@ from ...core.errors import BadInput
 from ...experiments.reading_code import reading_of
 from ...parts.task import arrays
 from ...parts.task.origin import origin_of
+from .run_folder import ORIGIN
 
-ORIGIN = "origin.json"
 MODULES = {"fl.from_file": "frame", "fl.from_folder": "folder", "fl.from_interactions": "interactions"}
 
 

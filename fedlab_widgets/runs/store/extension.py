@@ -56,7 +56,7 @@ def extended(experiment: Experiment, rounds: int, events: Sequence[Event]) -> Ex
 
 
 def _rounds_of_budget(e: Experiment) -> int | None:
-    if getattr(e.privatise, "epsilon", None) is not None:
+    if dict(e.privatise or {}).get("epsilon") is not None:
         return e.rounds
     return e.local.optimiser_in_force.rounds_of_budget(e.rounds)
 

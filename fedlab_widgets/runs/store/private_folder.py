@@ -24,7 +24,7 @@ def is_confidential(*experiments: Experiment) -> bool:
 def refuse_kept_samples(e: Experiment) -> None:
     """Raise BadInput if checkpoints would copy samples into the run folder, and the user has not asked for that."""
     for part in () if e.task._may_record_samples else parts_in(e):
-        if getattr(part, "_state_holds_samples", False):
+        if part._state_holds_samples:
             raise BadInput(
                 f"{part.slot} = {part.name} keeps samples, which its checkpoints would copy into the run folder; to "
                 "allow that, read the data with keep_rows=True"

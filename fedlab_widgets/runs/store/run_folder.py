@@ -38,15 +38,14 @@ from ...experiments.experiment import SCHEMA, Experiment
 from ...parts.task import arrays
 from . import event_log, snapshot_index
 from .about import About
-from .data_origin import ORIGIN, origin_record, read_on_demand
 from .external_files import EXTERNAL, external_record
 from .folder_lock import ABOUT_WRITER, WRITER, locked, new_folder
 from .private_folder import GITIGNORE, is_confidential, make_folder, refuse_kept_samples
 from .shared_files import write_once
 
-SPEC, EVENTS, SNAPSHOT, DATA, SOURCES, COLUMNS, ABOUT, BEST, INITIAL, PARENT, *_ = FILES = (
+SPEC, EVENTS, SNAPSHOT, DATA, SOURCES, COLUMNS, ABOUT, BEST, INITIAL, PARENT, ORIGIN, _ = FILES = (
     "spec.json", "events.jsonl", "snapshot.safetensors", "data.safetensors", "sources.json", "columns.json",
-    "about.json", "best.safetensors", "initial.safetensors", "parent.jsonl", EXTERNAL, ORIGIN)
+    "about.json", "best.safetensors", "initial.safetensors", "parent.jsonl", "origin.json", EXTERNAL)
 HELD = 60.0         # seconds that a run waits for a file which it must write and another program holds open
 LARGEST_COPY = 50 * 2**20   # bytes of a user's rows that a run folder keeps a copy of, where the task allows one
 
@@ -92,6 +91,8 @@ class RunFolder:
 
     def _record_data(self, task: arrays.Arrays, near: Path | None) -> None:
         """Note where the samples were read, and copy them if the user has asked for that."""
+        from .data_origin import origin_record  # built-in datasets need none of the readers
+
         if paths := origin_record(task):
             self._write(ORIGIN, [json.dumps(paths, indent=2).encode()])
         if task.keep_rows and sum(a.nbytes for a in arrays.rows_of(task).values()) <= LARGEST_COPY:
@@ -157,6 +158,8 @@ class RunFolder:
         finally:
             del rows
         if isinstance(experiment.task, arrays.Arrays):
+            from .data_origin import read_on_demand
+
             read_on_demand(experiment.task, self.path)
         return experiment
 

@@ -13,7 +13,6 @@ import numpy as np
 
 from ...core.events import Evaluated, Event, RoundEnded, Started, evaluation_at_stop
 from ...engine.metrics.evaluation import accuracies
-from ...engine.privacy.privacy_record import PrivacyRecord
 from ...experiments.experiment import Experiment
 
 if TYPE_CHECKING:
@@ -56,6 +55,8 @@ def add_privacy(history: pd.DataFrame, experiment: Experiment, events: Sequence[
     """
     if not experiment.is_private:
         return
+    from ...engine.privacy.privacy_record import PrivacyRecord  # which other runs do not need
+
     record = PrivacyRecord(experiment, events)
     guarantee = record.of_training() if len(history) else None
     if guarantee:

@@ -26,7 +26,7 @@ from ...engine.plan import Plan, begin, prepare
 from ...experiments.experiment import Experiment
 from ...parts.net.torch_module import TorchModule
 from ...parts.partition.changing import in_round
-from ...parts.task.arrays import Arrays, has_rows
+from ...parts.task.arrays import has_rows
 from ...parts.task.supervised import Supervised
 from .external_files import with_recorded_revisions
 from .placement import last_settings
@@ -54,7 +54,7 @@ def trained_model(folder: RunFolder, e: Experiment, client: int | None, checkpoi
     if e.task.at_sites and e.own_models and (client is not None or not e.personalised):
         raise BadInput("the personalised models of this run stay at the sites; each has its own in exports/, and as a "
                        "state_dict in models/, inside the folder of fedlab site")
-    needs_warming = any(getattr(part, "needs_rows", False) for part in parts_in(e))
+    needs_warming = bool(_warming_parts(e))
     if client is None and not has_rows(e.task) and _has_one_model(e) and (not needs_warming or _warms_without_data(e)):
         return _without_data(folder, e, checkpoint, needs_warming)
     # A user's model may be large, so it is loaded without trial batches and without the clients' state.
@@ -63,6 +63,11 @@ def trained_model(folder: RunFolder, e: Experiment, client: int | None, checkpoi
         return _without_data(folder, e, checkpoint)
     with cpu_only(events):
         return _with_data(*restored(folder, e, checkpoint), client)
+
+
+def _warming_parts(e: Experiment) -> list[Any]:
+    """The parts without whose preparation the checkpoint is not a whole model."""
+    return [part for part in parts_in(e) if getattr(part, "needs_rows", False)]
 
 
 def _has_one_model(e: Experiment) -> bool:
@@ -77,11 +82,10 @@ def _is_pooled(e: Experiment) -> bool:
 
 def _warms_without_data(e: Experiment) -> bool:
     """Whether the weights that the checkpoint lacks, such as those beneath an adapter, follow from the settings."""
-    if not isinstance(e.task, Arrays) or e.net.public_rows or e.net.cached_backbone:
+    if not e.task._has_placeholders or e.net.public_rows or e.net.cached_backbone:
         return False
-    warming = [part for part in parts_in(e) if getattr(part, "needs_rows", False)]
     is_custom = any(user_defines(part, "build_for", "warm", "prepare") for part in parts_in(e) if part.slot == "net")
-    return not is_custom and all(getattr(part, "_warms_on_any_samples", False) for part in warming)
+    return not is_custom and all(part.slot == "net" and part._warms_on_any_samples for part in _warming_parts(e))
 
 
 def _with_data(plan: Plan, state: State, client: int | None) -> nn.Module:

@@ -7,7 +7,7 @@ from html import escape
 from io import BytesIO
 from itertools import count
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 from zipfile import ZIP_DEFLATED, ZipFile
 
 import ipywidgets as w
@@ -58,8 +58,8 @@ class ModelExport(w.VBox):
         try:
             folder = run.save_model(next(path for path in paths if not path.exists() and not path.is_symlink()))
         except Undeclared as refusal:
-            task = run.experiment.task
-            if not (refusal.proposal and isinstance(task, Arrays) and has_table(task)):
+            task = cast(Arrays, run.experiment.task)   # only a table has a proposal
+            if not (refusal.proposal and has_table(task)):
                 self.status.value = f'<pre class=fl-code role="alert" tabindex="0">{escape(str(refusal))}</pre>'
                 return
             self.declare.offer(run.experiment, task, refusal.proposal)

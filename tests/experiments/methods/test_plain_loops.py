@@ -131,7 +131,7 @@ def optimiser(s):
         return fl.SGD(momentum=s.momentum, keep_momentum=s.keep, weight_decay=s.weight_decay, stragglers=s.stragglers,
                       **values)
     if s.optimiser == "dp-sgd":
-        return fl.PrivateSGD(noise_multiplier=s.noise, **values)
+        return fl.PrivateSGD(noise_multiplier=s.noise, secret_noise=False, **values)
     return {"adam": fl.Adam, "adamw": fl.AdamW}[s.optimiser](weight_decay=s.weight_decay, keep=s.keep, **values)
 
 

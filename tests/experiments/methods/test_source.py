@@ -11,6 +11,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Warned
 from fedlab_widgets.core.random.noise import normals
 from fedlab_widgets.core.spec.plain_version import FOLDER, PLAIN_VERSIONS
+from fedlab_widgets.core.spec.secrecy import with_seeded_noise
 from fedlab_widgets.experiments.recipes import BOOK
 
 from ...cells import run_cell
@@ -87,8 +88,9 @@ def test_a_plain_version_gives_the_same_result_on_a_gpu(train, method, tmp_path)
 
 
 @pytest.mark.parametrize(("parts", "setting"), [
-    ({}, {"local": fl.SGD(batch=8, steps=2).private(noise_multiplier=1)}),
-    ({"correct": fl.Proximal(mu=0.5)}, {}), ({}, CENTRAL)], ids=["DP-SGD", "correction", "central DP"])
+    ({}, {"local": fl.SGD(batch=8, steps=2).private(noise_multiplier=1, secret_noise=False)}),
+    ({"correct": fl.Proximal(mu=0.5)}, {}),
+    ({}, CENTRAL | {"privatise": with_seeded_noise(CENTRAL["privatise"])})], ids=["DP-SGD", "correction", "central DP"])
 def test_the_two_classes_of_fedavg_combine_with_other_parts(train, parts, setting):
     cell = run_cell(fl.source(fl.FedAvg()))
     mean = {} if "privatise" in setting else {"aggregate": cell.MyMean()}
@@ -117,7 +119,7 @@ def test_a_combination_keeps_all_its_parts(train, method):
 def test_dp_fedavg_equals_the_built_in_given_the_same_normal_draws(train, mechanism):
     cell = run_cell(fl.source(mechanism).replace("torch.randn_like(total)", "normals(key, len(total), total)"))
     cell.MyGaussian.noise.__globals__["normals"] = normals
-    ours, built_in = (train(fl.FedAvg(), privatise=each, aggregate=CENTRAL["aggregate"])
+    ours, built_in = (train(fl.FedAvg(), privatise=with_seeded_noise(each), aggregate=CENTRAL["aggregate"])
                       for each in (cell.privatise, mechanism))
     torch.testing.assert_close(weights(ours), weights(built_in), rtol=0, atol=1e-9)
     assert ours.history.epsilon.tolist() == pytest.approx(built_in.history.epsilon.tolist())

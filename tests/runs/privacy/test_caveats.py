@@ -27,8 +27,8 @@ X = np.random.default_rng(0).normal(size=(120, 3)).astype("float32")
 Y, TARGET = (X[:, 0] > 0).astype(int), 500 + 100 * X[:, 0]
 FRAME = pd.DataFrame({"a": X[:, 1], "town": ["Oslo", "Rome"] * 60, "y": Y})
 BASE = fl.Experiment(task=fl.from_arrays(X, Y), partition=fl.IID(clients=2), net=fl.Logistic(), rounds=2,
-                     local=fl.SGD(epochs=1), privatise=fl.LocalNoise())
-DP_SGD = {"privatise": None, "local": fl.PrivateSGD(lr=1, steps=1, batch=100, noise_multiplier=1)}
+                     local=fl.SGD(epochs=1), privatise=fl.LocalNoise(secret_noise=False))
+DP_SGD = {"privatise": None, "local": fl.PrivateSGD(lr=1, steps=1, batch=100, noise_multiplier=1, secret_noise=False)}
 
 
 def kinds(source):
@@ -86,7 +86,7 @@ def test_a_model_without_outside_state_has_no_caveat(tmp_path):
 
 @pytest.mark.slow
 def test_a_side_channel_survives_resuming_and_branching_from_its_round(tmp_path):
-    run = fl.run(BASE.changed(rounds=4, **leaky("method", first=3)), tmp_path / "run")
+    run = fl.run(BASE.changed(rounds=4, privatise__noise_multiplier=1, **leaky("method", first=3)), tmp_path / "run")
     assert SIDE_CHANNEL not in kinds(run.branch(2, out=tmp_path / "before", method=fl.FedAvg()))
     assert kinds(run.branch(3, out=tmp_path / "after", method=fl.FedAvg())) == (SIDE_CHANNEL, SHARED_NOISE)
     assert kinds(run.resume(rounds=5)) == (SIDE_CHANNEL,)
@@ -116,13 +116,14 @@ def test_every_output_with_epsilon_has_the_caveat(tmp_path):
         "guarantee": fl.privacy_guarantees(run)[0], "report": run.privacy_report(), "cell": run._repr_html_(),
         "methods": run.methods_text(), "chart": chart.note, "chart data": [*columns], "tracker": tracker.metrics,
         "history": run.history.attrs, "clients": fl.client_epsilons(run).to_csv(),
-        "export": (run.save_model(tmp_path / "model") / "model.json").read_text("utf-8"),
         "command line": tables.words(run, run.history), "runs table": _gap_and_epsilon(run.path, 0),
         "page": gzip.decompress(base64.b64decode(re.search(r"H4sI[\w+/]+=*", page)[0])),
         "compare": compared.figure.to_json(), "compare data": compared.data.to_csv(), "csv": sweep.to_csv(),
         "latex": sweep.to_latex(), "table": sweep.table("epsilon").to_csv(), "sweep text": sweep.methods_text()}
     assert [name for name, output in outputs.items() if SIDE_CHANNEL not in str(output).replace("<br>", " ")] == []
     assert run.privacy_report()["update"].covered == "no"
+    protected = fl.run(e.changed(secret_noise=True), tmp_path / "protected")
+    assert "ε = " not in (protected.save_model(tmp_path / "model") / "model.json").read_text("utf-8")
 
 
 @pytest.mark.slow

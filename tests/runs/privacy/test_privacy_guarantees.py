@@ -89,9 +89,9 @@ def test_dp_sgd_meets_a_target_epsilon_for_every_client(tmp_path):
     table, common = fl.client_epsilons(done), e.local.calibrated(torch.tensor(done.clients.train.tolist()), e.rounds)
     assert table.epsilon.min() > 1.9
     assert table.noise_multiplier.max() == pytest.approx(common.noise_multiplier, rel=0.01)
-    longer = done.branch(2, rounds=5, progress=False, **{"local.clip": 0.5})
-    assert fl.client_epsilons(longer).noise_multiplier.equals(table.noise_multiplier)
-    assert longer.history.epsilon.iloc[-1] > 2
+    shorter = done.branch(1, rounds=e.rounds - 1, progress=False, **{"local.clip": 0.5})
+    assert fl.client_epsilons(shorter).noise_multiplier.equals(table.noise_multiplier)
+    assert shorter.history.epsilon.iloc[-1] == pytest.approx(done.history.epsilon.iloc[-2])
 
 
 class Promising(fl.SGD):
