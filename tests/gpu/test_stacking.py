@@ -243,15 +243,17 @@ def counts(card, e, executor=None):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("net, local", [
-    (cnn, fl.SGD(batch=4, steps=4)), (dropout_only, fl.PrivateSGD(batch=4, steps=4, noise_multiplier=1.0)),
+@pytest.mark.parametrize("net, local, most_waits", [
+    (cnn, fl.SGD(batch=4, steps=4), 9),
+    (dropout_only, fl.PrivateSGD(batch=4, steps=4, noise_multiplier=1.0, secret_noise=False), 9),
     (lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.Flatten(), nn.Linear(8, 3)),
-     fl.PrivateSGD(batch=4, steps=4, noise_multiplier=1.0))],
-    ids=["sgd", "dp with dropout", "dp"])
-def test_more_clients_add_few_launches_and_no_waits(gpu, net, local):
+     fl.PrivateSGD(batch=4, steps=4, noise_multiplier=1.0, secret_noise=False), 9),
+    (dropout_only, fl.PrivateSGD(batch=4, steps=4, noise_multiplier=1.0), 11)],
+    ids=["sgd", "dp with dropout", "dp", "secret noise"])
+def test_more_clients_add_few_launches_and_no_waits(gpu, net, local, most_waits):
     with gpu() as card:
         two, ten = (counts(card, experiment(net, local, (8,) * n, precision="float32")) for n in (2, 10))
-    assert ten["launches"] < 1.5 * two["launches"] and ten["waits"] == two["waits"] < 10
+    assert ten["launches"] < 1.5 * two["launches"] and ten["waits"] == two["waits"] <= most_waits
 
 
 def test_private_gradients_are_clipped_one_by_one_with_masks_of_their_own(gpu):

@@ -129,7 +129,7 @@ def test_the_statistics_are_summed_securely_clipped_and_noised(go):
     np.testing.assert_allclose(centres(go(encode=fl.SecureSum())), centres(clean), atol=1e-3)
     clipped = go(privatise=fl.Gaussian(clip=10, noise_multiplier=0), aggregate=CENTRAL)
     np.testing.assert_allclose(centres(clipped), centres(clean), atol=1e-12)
-    noisy = go(privatise=fl.Gaussian(epsilon=1), aggregate=CENTRAL)
+    noisy = go(privatise=fl.Gaussian(epsilon=1, secret_noise=False), aggregate=CENTRAL)
     assert 0.1 < abs(centres(noisy) - centres(clean)).max() < np.inf
 
 

@@ -137,7 +137,8 @@ def test_the_histograms_are_clipped_and_noised(go):
     clipped = go(privatise=fl.Gaussian(clip=10, noise_multiplier=0), aggregate=CENTRAL)
     np.testing.assert_allclose(margins(clipped), margins(clean), atol=1e-9)
     # About half of the noisy hessian sums are negative.
-    noisy = go(privatise=fl.Gaussian(epsilon=1), aggregate=CENTRAL, **{"schedule.sampler": fl.Poisson(q=0.4)})
+    noisy = go(privatise=fl.Gaussian(epsilon=1, secret_noise=False), aggregate=CENTRAL,
+               **{"schedule.sampler": fl.Poisson(q=0.4)})
     assert noisy.status == "finished" and 0.1 < abs(margins(noisy) - margins(clean)).max() < np.inf
 
 

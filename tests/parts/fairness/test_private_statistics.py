@@ -76,7 +76,8 @@ def test_a_statistic_of_the_last_round_is_not_released_again(tmp_path):
         def reply(self, world, answers, shares, mine):
             return fl.ServerReply(answers.new_zeros(1, 4))
 
-    done = fl.run(experiment("dp-sgd", Afterwards()), out=tmp_path / "run", progress=False)
+    e = experiment("dp-sgd", Afterwards(), **{"local.noise_multiplier": 2.0})   # a target alone would refuse it
+    done = fl.run(e, out=tmp_path / "run", progress=False)
     with pytest.raises(fl.BadInput):
         done.resume(rounds=ROUNDS + 1)
 

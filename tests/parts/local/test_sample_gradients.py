@@ -13,7 +13,9 @@ from torch.utils.data import DataLoader
 import fedlab_widgets as fl
 from fedlab_widgets.compat.revisions import REVISION, Change
 from fedlab_widgets.contracts.toy import run
+from fedlab_widgets.core.fast import sample_masks
 from fedlab_widgets.core.user_code.module_copy import copy_module
+from fedlab_widgets.engine.build_world import cpu_world
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.parts.local import clipped_gradients, private_loop, sample_gradients
 from fedlab_widgets.parts.local.sample_chunks import Samples
@@ -348,3 +350,12 @@ def test_a_token_beyond_the_vocabulary_reads_no_other_clients_weights():
     x[0, 3, 0] = 7
     with pytest.raises(IndexError):
         TaskGradients(world, w[0], None).of_clients(w, (x, Y.view(2, 8)), w.new_ones(2, 8), [8, 8], CLIP, ())
+
+
+@pytest.mark.parametrize("is_secret", [False, True])
+def test_known_keys_give_the_dropout_masks_only_of_seeded_noise(is_secret):
+    """A real site's keys follow from the seed, which the server knows."""
+    world = cpu_world(experiment(mlp(nn.Dropout(0.5)), **{"local.secret_noise": is_secret}))
+    draws = (private_loop.step_masks(world, torch.arange(2)) for _ in range(2))
+    first, second = (sample_masks.drawn(masks, 0, (100,), 0.5, world.device) for masks in draws)
+    assert first.equal(second) != is_secret

@@ -7,6 +7,7 @@ sensitivity at most, and the global models must be equal: a difference reached t
 """
 
 import math
+import random
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from functools import cache
@@ -21,8 +22,10 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.contrib.bandits import lin_ucb
 from fedlab_widgets.contrib.label_privacy import bag_sgd
+from fedlab_widgets.core.random import secret
 from fedlab_widgets.core.spec.guarantee import WITHOUT_NOISE
 from fedlab_widgets.core.spec.secrecy import with_seeded_noise
+from fedlab_widgets.core.world import World
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.parts import private_release
@@ -301,11 +304,19 @@ OTHER_PARTS = [{slot: name} for slot in ("local", "distribute", "personalise", "
 OTHER_PARTS += [{"local.correct": name} for name in parts("correct")]
 
 
-def moved(mechanism, changes, stored=False):
+@contextmanager
+def same_secrets():
+    """Both runs draw the same secrets. A client's key must not depend on its place in the cohort, which shifts."""
+    with patch.object(secret, "urandom", random.Random(0).randbytes), patch.object(World, "private_keys", World.keys):
+        yield
+
+
+def moved(mechanism, changes, stored=False, is_secret=False):
     """The largest change of a noise step's input, in sensitivities; None if it is refused or claims no noise."""
     make, step, neighbour, order = MECHANISMS[mechanism]
     try:
-        e = with_seeded_noise(make().changed(**changes))   # both runs must draw the same noise
+        e = make().changed(**changes)
+        e = e if is_secret else with_seeded_noise(e)
         if e.attack is not None:
             e = e.changed(**{"attack.liars": (5, 6, 7)})
         plan = prepare(e, world_of(e, torch.device("cpu")), stored=stored)
@@ -316,7 +327,7 @@ def moved(mechanism, changes, stored=False):
     inputs, models, noised = [], [], set()
     for each, context in ((plan, nullcontext()), neighbour(plan)):
         inputs.append([])
-        with context, step(each, inputs[-1]), statistics(inputs[-1], noised):
+        with context, same_secrets(), step(each, inputs[-1]), statistics(inputs[-1], noised):
             state = run(each, e.rounds, executor=fl.Stacked(chunk=16, workers=1))[0]
         decided = state.memory["fairness"].shared.values() if plan.world.releases else ()   # such as thresholds
         models.append(torch.cat([state.model, *(values.flatten() for values in decided)]))
@@ -342,6 +353,13 @@ def violations(mechanism, combinations):
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_the_neighbours_reach_the_mechanism(mechanism):
     assert 0.2 < moved(mechanism, {}) <= SLACK
+
+
+@pytest.mark.parametrize("mechanism", slow_except(
+    [name for name in MECHANISMS if name not in ("votes", "bandits")], "gaussian", "dp-sgd"))   # built-in data
+def test_secret_noise_keeps_the_sensitivity(mechanism):
+    assert MECHANISMS[mechanism][0]()._has_secret_noise
+    assert 0.2 < moved(mechanism, {}, is_secret=True) <= SLACK
 
 
 def crossed(rows):
