@@ -32,7 +32,7 @@ ALLOWED = {slot: frozenset(names.split()) for slot, names in {
         reputation trimmed_mean""",
     "server": "apply adaptive extrapolation momentum", "evaluate": "accuracy decomposition gaps"}.items()}
 SERVER_SLOTS = ("aggregate", "server", "sampler", "evaluate")
-SIMULATED = "sites run no mechanism but DP-SGD, and a simulation of this one on the server would protect nothing"
+ONLY_DP_SGD = "sites run no mechanism but DP-SGD, and a simulation of this one on the server would protect nothing"
 SIMULATED = "it exists only to be simulated"
 REASONS = {"partition": "each site is one client, with the samples that it has",
            "schedule": "sites train in synchronous rounds", "net": "sites train models for tables",
@@ -65,7 +65,7 @@ def unsupported(e: Any) -> Iterator[Problem]:
         elif part in [each for each in e.fairness if each._has_local_thresholds]:
             reason, fix = "the run would not learn the sites' thresholds", "use scope='global' or 'both'"
         elif private or path == "encode" and e.encode.sums:
-            reason, fix = SIMULATED, "use local=fl.PrivateSGD(), for which each site draws secret noise"
+            reason, fix = ONLY_DP_SGD, "use local=fl.PrivateSGD(), for which each site draws secret noise"
         elif built_in_name(part) not in allowed:
             reason = REASONS.get(part.slot, "it needs samples or messages that sites do not exchange")
         else:
