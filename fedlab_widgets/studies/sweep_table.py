@@ -147,6 +147,8 @@ class SweepTable:
         spread = f" ± {self.number(cell.std)}" if math.isfinite(cell.std) else ""
         fewer = f" (n = {cell.n}{f', {failed}' * bool(failed)})" * (cell.n < self.seeds)
         mark = CONSTANT if names in self.constant_gaps else ""
+        if self.methods is None and " with ".join(names) in self.marks:   # no method's name can carry it
+            mark += MARK
         return self.number(cell.mean, plus and self.metric.signed) + spread + mark + fewer
 
     @cached_property

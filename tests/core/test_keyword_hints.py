@@ -27,7 +27,7 @@ VALUES = {
     "schedule": "lockstep",
     "distribute": "last_sent", "fairness": ("reweigh",), "network": "access_lines", "attack": "label_flip",
     "probe": ("gradient_inversion",), "precision": "float64", "sampler": "poisson", "readings": ("accuracy",),
-    "hidden": (8, 4), "delta": 1e-6, "name": "mine", "deterministic": True, "feedback": False,
+    "hidden": (8, 4), "delta": 1e-6, "name": "mine", "deterministic": True, "secret_noise": True, "feedback": False,
     "evaluate": fl.Evaluation(every=3), "method": fl.FedProx(),
     **dict.fromkeys(("momentum", "beta", "beta1", "beta2", "q", "liars", "lr", "dropout", "spread", "lr_decay",
                      "fraction", "fraction_fit"), 0.3)}

@@ -63,7 +63,7 @@ def test_the_summary_states_the_automatic_values_that_privacy_changed(tmp_path):
 @pytest.mark.filterwarnings("ignore:.*the privacy noise hides the counts")
 def test_a_wider_call_reuses_the_runs(found):
     written = {file: file.stat().st_mtime_ns for file in found.sweep.path.rglob("events*")}
-    wider = fl.privacy_tradeoff(small(), [1, math.inf], seeds=1, out=found.sweep.path, workers=1)
+    wider = fl.privacy_tradeoff(small(local=SEEDED), [1, math.inf], seeds=1, out=found.sweep.path, workers=1)
     assert len(written) == 8 and written == {file: file.stat().st_mtime_ns for file in written}
     assert [*wider.table().privacy] == [NO_PRIVACY, CLIPPING, "epsilon=1"] * 2
     assert wider.groups().low.isna().all() and "nan" not in wider._repr_html_().replace("dominant", "")

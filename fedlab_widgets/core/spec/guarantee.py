@@ -25,7 +25,7 @@ WRONG, UNCHECKED = "the recorded ε is wrong", "run of an earlier version"
 SEVERAL_CLIENTS = "a person is at several clients"
 EXACT_COUNTS, UNPROTECTED_FILE = "exact sample counts", "the file is not protected"
 RANKED_SPLIT, REPEATED = "split of an earlier version", "round repeated with new noise"
-WITHOUT_NOISE = "trained without noise"
+WITHOUT_NOISE, WARM_START = "trained without noise", "initial weights from the same data"
 ONLY_SHARED, NOT_THE_MODEL = "covers only what was shared", "the model is not covered"
 # What `Guarantee.not_covered` can hold.
 THE_MODEL, LOCAL_LAYERS, PERSONALISED_MODELS = "the model", "local layers", "personalised models"

@@ -19,6 +19,7 @@ from ..build_world import split_task
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
+UNTUNED = "neither the initial weights nor the settings were trained or tuned on this file"
 NEEDS_HASHES = Problem(
     "one row can move others into another set or to another client", "pass secret_noise=True to the mechanism"
 )
@@ -53,6 +54,7 @@ def file_problems(e: Experiment) -> list[Problem]:
 
 def for_file(guarantee: Guarantee, e: Experiment) -> Guarantee:
     """A guarantee that holds for the file, as it is published. It must not tell if anyone is at several clients."""
+    guarantee = replace(guarantee, assumes=f"{guarantee.assumes}; {UNTUNED}")
     if guarantee.unit == "client":
         return replace(guarantee, assumes=f"{guarantee.assumes}; {FILE_SIZES} are public")
     keeps_persons_whole = dict(e.task).get("whole_persons") and nested(e.partition)[0]._assigns_persons

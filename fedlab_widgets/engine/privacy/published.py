@@ -7,7 +7,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from ...core.spec.guarantee import LOCAL_LAYERS, ONLY_SHARED, THE_MODEL, Guarantee
+from ...core.spec.guarantee import LOCAL_LAYERS, ONLY_SHARED, THE_MODEL, WARM_START, Guarantee
 from ...core.spec.problem import Problem
 from ...core.text import listed
 from .file_protection import file_problems, for_file, has_file, joined
@@ -34,8 +34,8 @@ def privacy_facts(guarantee: Guarantee, e: Experiment, contents: Collection[str]
     guarantee = replace(guarantee, caveats=caveats)
     if not has_file(e):
         return _with_epsilon(guarantee)
-    if guarantee.warning:
-        return _without_epsilon(guarantee.warning)
+    if reason := guarantee.warning or dict(guarantee.caveats).get(WARM_START):
+        return _without_epsilon(reason)
     if problems := [*[SEEDED] * guarantee.seeded, *file_problems(e)]:
         findings, fixes = joined(problems)
         return _without_epsilon(f"the run's ε does not hold for your file: {findings}. For an ε, {fixes}")

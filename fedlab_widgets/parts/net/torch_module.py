@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from typing import Any, Self
+from weakref import WeakKeyDictionary
 
 import torch
 from torch import nn
@@ -12,8 +13,10 @@ from ...core.errors import BadInput
 from ...core.spec.part import part
 from ...core.user_code.module_copy import own_copy
 from ...core.user_code.signatures import accepts
-from ...core.user_code.user_objects import UserObject
+from ...core.user_code.user_objects import UserObject, original_of
 from .base import Net
+
+TRAINED_ON: WeakKeyDictionary[nn.Module, str] = WeakKeyDictionary()   # the fingerprint of the data of a run's model
 
 
 @part
@@ -71,6 +74,11 @@ class TorchModule(UserObject, Net):
     @classmethod
     def snapshot(cls, value: Any) -> Any:
         return own_copy(value) if isinstance(value, nn.Module) else value
+
+    def _was_trained_on(self, task: Any) -> bool:
+        """Whether it is known to be the model of another run on the task's data."""
+        module, fingerprint = original_of(self), dict(task).get("sha256")
+        return bool(fingerprint) and isinstance(module, nn.Module) and TRAINED_ON.get(module) == fingerprint
 
     def build(self, inputs: torch.Size, outputs: int) -> nn.Module:
         model = self.value

@@ -16,6 +16,7 @@ from ...readers import splits
 from ...readers.held_out_clients import named_sets
 from ...readers.report import REPORTS, warn_user
 from ...readers.samples.own_hashes import plain_id, row_hashes
+from ...readers.samples.sample_keys import is_given
 from ...readers.samples.sample_table import SampleTable, declared_order
 from ...readers.samples.splitting import Splitting
 from ...readers.tables import role_columns, table_schema
@@ -203,9 +204,11 @@ def _report(rows: _Rows, schema: Schema, task: Arrays, keys: Mapping[str, Any], 
     numeric = table_schema.find_columns(table.frame.columns, [*columns.numbers]).values()
     notes = [*table.notes, *notes, *columns.far_from_scale().values(), *alike(rows.client, task.clients)]
     notes += filter(None, (table.column_notes.get(table.frame.columns[i]) for i in numeric))
-    if all(each is None for each in keys.values()):
+    draws_samples = task.validation or not task.own_test_set
+    if draws_samples and not any(map(is_given, keys.values())):
         outcome = table.frame.columns[columns.places[schema.outcome]]
-        notes += leak_signs(table.frame, (outcome, rows.client, table.client), columns.numbers).values()
+        signs = leak_signs(table.frame, (outcome, rows.client, table.client), columns.numbers)
+        notes += [text for key, text in signs.items() if keys[key] is None]
     gaps = {name: int(np.isnan(values).sum()) for name, values in (columns.roles | columns.features).items()}
     return FrameReport(
         rows_read=len(table.frame),

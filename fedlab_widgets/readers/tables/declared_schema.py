@@ -72,8 +72,8 @@ class Schema(Spec):
         numbers: The numeric features: `{"age": (55, 10)}` declares a mean and a standard deviation. With None in their
             place, or a list of names, they are combined from each site's count, mean and variance. Dates take a
             day and a number of days, as in `{"admitted": ("2024-01-01", 200)}`.
-        categories: The categorical features and their values, such as `{"smoker": ["no", "yes"]}`. Any further value
-            is refused, unless you list "(other)", which then stands for all of them.
+        categories: The categorical features and their values, such as `{"smoker": ["no", "yes"]}`. Training refuses
+            any further value, unless you list "(other)", which then stands for all of them.
         sensitive: The column of the groups to compare. It is a feature only if `categories` lists it too.
         groups: Its values.
         favourable: The label that is good to get. By default, the second of two.

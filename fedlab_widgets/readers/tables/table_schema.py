@@ -243,7 +243,7 @@ def _categories(column: pd.Series, learnt: Mapping[str, Any], loosely: bool) -> 
     new = sorted(spell(v) for v, category in zip(values, found, strict=True) if category is None and not _is_gap(v))
     # Older schemas do not list the first of two categories.
     if len(new) > ("values" not in learnt and len(known) == 1):
-        counted = repr(known[0]) if len(known) == 2 else "none of the known values"
+        counted = repr(known[0]) if len(known) > len(learnt["held"]) else "none of the known values"
         warnings.warn(f"column {learnt['name']!r} contains {new[0]!r:.40}, which was not seen in training: such rows "
                       f"count as {counted}", stacklevel=2)
     return codes, [*found, gap]

@@ -11,6 +11,7 @@ from ...core.errors import BadInput
 from ...core.spec.data_fields import shown
 from ...core.spec.part import Part
 from ...core.spec.sharing import replaces_setting, shared_fields
+from ...engine.build_world import splits_by_hash
 from ...experiments.automatic import automatic_changes
 from ...experiments.editing import METHOD, replace
 from ...experiments.experiment import Experiment
@@ -147,6 +148,9 @@ def _of_slots(before: Experiment, after: Experiment, first: Separated, second: S
             yield from _of_value(slot, old.partition, new.partition)
         elif slot == "task":
             yield from _of_value(slot, kept_like(before.task, after.task), after.task)
+        elif slot == "evaluate" and splits_by_hash(before) and splits_by_hash(after):  # for whichever reason
+            hash_split = {"hash_split": after.evaluate.hash_split}
+            yield from _of_value(slot, before.evaluate.model_copy(update=hash_split), after.evaluate)
         elif slot != "name":
             yield from _of_value(slot, getattr(before, slot), getattr(after, slot))
 

@@ -29,7 +29,7 @@ def training_facts(e: Experiment) -> list[str]:
     """What clients start from, how they train, and each correction to their steps."""
     corrections = e.local.corrections if "correct" in dict(e.local) else ()
     plain = e.local.model_copy(update={"correct": ()}) if corrections else e.local
-    facts = [] if e.partition.splits_columns else [f"{capitalised(e.distribute.phrase())}."]
+    facts = [] if e.partition.splits_columns else [f"{capitalised(e.distribute.phrase().rstrip(','))}."]
     facts.append(f"Clients ran {plain.phrase()}.")
     return facts + [f"Clients trained with {correction.phrase()}." for correction in corrections]
 

@@ -43,6 +43,7 @@ from ...core.user_code.user_objects import UserObject, code_versions
 from ...engine.build_world import rows_of
 from ...engine.metrics.early_stopping import ON_VALIDATION, Monitor, selects_model
 from ...experiments.experiment import VALIDATION, Experiment
+from ...parts.net.torch_module import TRAINED_ON
 from ...parts.partition.natural import client_names
 from ...parts.task.arrays import has_rows
 from .about import About
@@ -352,6 +353,7 @@ class StoredRun:
         with suppress(BadInput):  # the weights do not depend on an intact event log
             events = self.events
         model = trained_model(self._folder, experiment, self._client_id(client), checkpoint, events)
+        TRAINED_ON[model] = dict(experiment.task).get("sha256", "")
         self._note_model_code(experiment, strict)
         self._holding(experiment)
         return model

@@ -289,3 +289,15 @@ def test_a_schema_merges_the_spellings_of_an_id_and_names_the_file_with_a_wrong_
     TABLE.to_csv(tmp_path / "basel.csv", index=False)
     TABLE.assign(smoker=TABLE.smoker.mask(np.arange(N) == 27, "daily")).to_csv(tmp_path / "leeds.csv", index=False)
     refused(lambda: fl.from_file(tmp_path, schema=schema()), "leeds", "row 28)")
+
+
+def test_a_schema_warns_of_each_leak_that_is_not_ruled_out():
+    visits = pd.DataFrame({"patient_id": np.repeat(range(40), 5), "dose": np.arange(200) % 7, "ill": [0, 1] * 100})
+    schema = fl.Schema(outcome="ill", labels=[0, 1], numbers={"dose": (3, 2)})
+
+    def asks_for_ids(table, **arguments):
+        return "split_by_id" in str(fl.from_frame(table, schema=schema, **arguments).report.notes)
+
+    assert asks_for_ids(visits) and asks_for_ids(visits, split_by_time=False)
+    assert not asks_for_ids(visits, split_by_id=False)
+    assert not asks_for_ids(visits[:120], validation=visits[120:160], test=visits[160:])

@@ -218,3 +218,26 @@ def test_no_sample_initialises_a_lazy_layer(name):
     e = own(task=fl.from_arrays(X + 100, Y), net=lambda: nn.Sequential(Centred(), nn.Linear(3, 2)))
     assert train(e.changed(**MECHANISMS[name]())).model()[0].mean.abs().max() < 10
     assert train(e.changed(lr=1e-6)).model()[0].mean.min() > 90
+
+
+@pytest.mark.slow
+def test_a_warm_start_on_the_same_data_exports_no_epsilon():
+    private = {"local": fl.SGD(lr=0.01).private(epsilon=0.1, secret_noise=True), "rounds": 1}
+    public = own().changed(task=fl.from_arrays(X + 1, Y))
+    for source, states_epsilon in ((own(), False), (public, True)):
+        run = train(own(net=train(source).model(), **private))
+        assert bool(fl.privacy_guarantees(run)[0].caveats) != states_epsilon
+        assert ("ε = " in str(exported(run))) == states_epsilon
+
+
+@pytest.mark.slow
+def test_a_twin_that_splits_by_hash_differs_only_in_its_privacy():
+    plain, private = own(evaluate__hash_split=True), own(local=own().local.private(secret_noise=True))
+    assert "hash_split" not in str(fl.difference(train(plain), train(private)))
+
+
+@pytest.mark.slow
+def test_a_sweep_marks_the_cells_whose_epsilon_has_a_caveat():
+    private = own(local=own().local.private(), personalise="fine_tune")
+    latex = fl.sweep(private, {"epsilon": [1, 8]}, seeds=1, workers=1, progress=False).to_latex()
+    assert latex.partition("midrule")[2].count("*") == 2
