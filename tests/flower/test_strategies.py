@@ -269,7 +269,7 @@ def test_what_cannot_work_is_refused(train, refused, make, fields, words):
 @pytest.mark.parametrize("fields", [
     {"attack": fl.SignFlip(), "encode": fl.TopK()}, {"distribute": fl.KeepLayers(layers=("2.*",))},
     {"schedule": fl.Lockstep(sampler=fl.Fixed(m=5), dropout=0.2)}, {"server": fl.Momentum()},
-    {"privatise": fl.LocalNoise(noise_multiplier=1.0)}], ids=lambda fields: "-".join(fields))
+    {"privatise": fl.LocalNoise(noise_multiplier=1.0, secret_noise=False)}], ids=lambda fields: "-".join(fields))
 def test_flowers_median_combines_with_other_parts_like_ours(train, fields):
     theirs, ours = train(flower.FedMedian(), **fields), train(fl.Median(), **fields)
     assert theirs.history["loss"].to_numpy() == pytest.approx(ours.history["loss"].to_numpy(), rel=1e-9)

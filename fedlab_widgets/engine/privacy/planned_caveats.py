@@ -20,7 +20,6 @@ from ...core.spec.problem import Problem
 from ...core.text import listed
 from ...experiments.supplied import is_supplied
 from ...parts.net.base import Net
-from ...parts.net.torch_module import TorchModule
 from ...parts.task.preprocessing import data_dependent_steps, statistics_fix
 from ..build_world import cpu_world, split_task, trained_task, trains_privately
 from .file_protection import file_caveat
@@ -44,7 +43,7 @@ def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
         yield from _other_preprocessing(e)
     for net in (part for part in parts_in(e) if isinstance(part, Net) and part._fitted_to_clients):
         yield _public(net._fitted_to_clients)
-    if any(isinstance(net, TorchModule) and net._was_trained_on(e.task) for net in parts_in(e)):
+    if any(isinstance(net, Net) and net._was_trained_on(e.task) for net in parts_in(e)):
         yield Caveat(WARM_START, Problem("ε omits the run that trained the initial weights on the same data", FRESH))
     for value in _given_values(e):
         yield Caveat(GIVEN, f"ε treats {value} as public: never take them from the data")

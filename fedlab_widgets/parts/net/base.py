@@ -84,6 +84,10 @@ class Net(Part):
         """What `warm` computes from the clients' samples, if anything. No noise protects it."""
         return ""
 
+    def _was_trained_on(self, task: Any) -> bool:
+        """Whether it is known to be the model of another run on the task's data."""
+        return False
+
     @property
     def frozen_base(self) -> Net | None:
         """Return the model inside this one whose weights are never trained, if there is one."""

@@ -76,7 +76,6 @@ class TorchModule(UserObject, Net):
         return own_copy(value) if isinstance(value, nn.Module) else value
 
     def _was_trained_on(self, task: Any) -> bool:
-        """Whether it is known to be the model of another run on the task's data."""
         module, fingerprint = original_of(self), dict(task).get("sha256")
         return bool(fingerprint) and isinstance(module, nn.Module) and TRAINED_ON.get(module) == fingerprint
 

@@ -93,7 +93,9 @@ def test_every_output_prints_from_the_guarantee(is_secret, tmp_path):
     (guarantee,) = fl.privacy_guarantees(run)
     assert guarantee.seeded == torch.equal(run.tensor("model"), again.tensor("model")) != is_secret
     export = json.loads((run.save_model(tmp_path / "model") / "model.json").read_bytes())["privacy"]
-    assert export.get("statement") == (guarantee.statement if is_secret else None)
+    assert ("statement" in export) == is_secret
+    if is_secret:  # the export adds an assumption about the user's file
+        assert export["statement"].startswith(guarantee.statement.partition(". The noise is secret")[0])
     packed = run.save_page(tmp_path / "page.html").read_text("utf-8").partition('id="data">')[2].partition("<")[0]
     page = json.loads(decompress(b64decode(packed)))["notes"]
     for text in (str(run.privacy_report()), run.methods_text(), run.notes[-1] + ".", page[-1]):
