@@ -143,7 +143,8 @@ def notebook_page(path: Path) -> str:
 def interactive_page() -> str:
     """Train three aggregators under three attacks, and return their saved page."""
     axes = {"aggregate": {"Mean": fl.Mean(), "Krum": fl.Krum(f=3), "Median": fl.Median()},
-            "attack": {"Sign flipping": fl.SignFlip(liars=0.3, scale=4), "ALIE": fl.ALIE(liars=0.3), "None": None}}
+            "attack": {"Sign flipping": fl.SignFlip(malicious=0.3, scale=4), "ALIE": fl.ALIE(malicious=0.3),
+                       "None": None}}
     base = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), rounds=20)
     with tempfile.TemporaryDirectory() as folder:
         results = fl.sweep(base, axes, seeds=1, out=f"{folder}/runs", device="cpu", workers=1, progress=False)

@@ -41,7 +41,7 @@ def default_run() -> None:
 
 def redirected_output() -> None:
     assert sys.stdout.encoding == "cp1252", sys.stdout.encoding
-    private = SMALL.changed(privatise=fl.Gaussian(epsilon=3), rounds=1,
+    private = SMALL.changed(privatise=fl.CentralDP(epsilon=3), rounds=1,
                             aggregate=fl.Mean(weights="uniform", denominator="expected"))
     run = fl.run(private, FOLDER / "private")
     reports = [str(report) for report in (private.forecast(), run.privacy_report(), run.methods_text(), run.path)]

@@ -145,17 +145,17 @@ from .experiments.methods.named import FedRep as _FedRep
 from .experiments.methods.named import FedSAM as _FedSAM
 from .experiments.methods.named import FedYogi as _FedYogi
 from .experiments.methods.named import LocalOnly as _LocalOnly
-from .experiments.methods.named import Moon as _Moon
+from .experiments.methods.named import MOON as _MOON
 from .experiments.methods.named import QFedAvg as _QFedAvg
-from .experiments.methods.named import Scaffold as _Scaffold
+from .experiments.methods.named import SCAFFOLD as _SCAFFOLD
 from .experiments.methods.source import source as source
 from .experiments.recipes import recipe as recipe
 from .experiments.wishes.request_model import RequestModel as RequestModel
 from .experiments.wishes.wish import wish as wish
 from .parts.adapters.averaging_error import AveragingError as AveragingError
 from .parts.adapters.bottleneck import Bottleneck as _Bottleneck
-from .parts.adapters.exact_lora import ExactLora as _ExactLora
-from .parts.adapters.lora import Lora as _Lora
+from .parts.adapters.exact_lora import ExactLoRA as _ExactLoRA
+from .parts.adapters.lora import LoRA as _LoRA
 from .parts.adapters.mixture_of_shards import MixtureOfShards as _MixtureOfShards
 from .parts.adapters.multi_head_routing import MultiHeadRouting as _MultiHeadRouting
 from .parts.adapters.scaled_adapters import ScaledAdapters as ScaledAdapters
@@ -206,13 +206,13 @@ from .parts.distribute.base import Distribute as Distribute
 from .parts.distribute.broadcast import Broadcast as Broadcast
 from .parts.distribute.changes import Changes as Changes
 from .parts.distribute.frozen_once import FrozenOnce as FrozenOnce
-from .parts.distribute.keep_layers import KeepLayers as _KeepLayers
+from .parts.distribute.keep_layers import LocalLayers as _LocalLayers
 from .parts.distribute.last_sent import LastSent as LastSent
 from .parts.distribute.own_models import OwnModels as _OwnModels
 from .parts.distribute.own_models_keep_layers import OwnModelsKeepLayers as _OwnModelsKeepLayers
 from .parts.distribute.pooled_training import PooledTraining as _PooledTraining
 from .parts.encode.base import Encode as Encode
-from .parts.encode.drive import Drive as _Drive
+from .parts.encode.drive import DRIVE as _DRIVE
 from .parts.encode.float16 import Float16 as _Float16
 from .parts.encode.float4 import Float4 as Float4
 from .parts.encode.log_byte import LogByte as _LogByte
@@ -220,11 +220,11 @@ from .parts.encode.low_rank import LowRank as _LowRank
 from .parts.encode.nonzero import Nonzero as Nonzero
 from .parts.encode.quantise import Quantise as _Quantise
 from .parts.encode.random_mask import RandomMask as _RandomMask
-from .parts.encode.secure_sum import SecureSum as _SecureSum
+from .parts.encode.secure_sum import SecureAggregation as _SecureAggregation
 from .parts.encode.sign import Sign as _Sign
 from .parts.encode.ternary import Ternary as _Ternary
 from .parts.encode.top_k import TopK as _TopK
-from .parts.encode.update import Update as Update
+from .parts.encode.update import Uncompressed as Uncompressed
 from .parts.evaluate.accuracy import Accuracy as Accuracy
 from .parts.evaluate.base import Evaluate as Evaluate
 from .parts.evaluate.decomposition import Decomposition as Decomposition
@@ -370,9 +370,9 @@ from .parts.privatise.continual_release import max_sum_recomputed as max_sum_rec
 from .parts.privatise.continual_release import max_sum_selected as max_sum_selected
 from .parts.privatise.continual_release import prefix_sums as prefix_sums
 from .parts.privatise.correlated_noise import CorrelatedNoise as _CorrelatedNoise
-from .parts.privatise.discrete_gaussian import DiscreteGaussian as _DiscreteGaussian
-from .parts.privatise.gaussian import Gaussian as _Gaussian
-from .parts.privatise.local_noise import LocalNoise as _LocalNoise
+from .parts.privatise.discrete_gaussian import DistributedDP as _DistributedDP
+from .parts.privatise.gaussian import CentralDP as _CentralDP
+from .parts.privatise.local_noise import LocalDP as _LocalDP
 from .parts.probe.base import Probe as Probe
 from .parts.probe.gradient_inversion import GradientInversion as GradientInversion
 from .parts.probe.imprint import Imprint as Imprint
@@ -381,21 +381,21 @@ from .parts.probe.membership_inference import MembershipInference as MembershipI
 from .parts.probe.property_inference import PropertyInference as _PropertyInference
 from .parts.schedule.base import Sampler as Sampler
 from .parts.schedule.base import Schedule as Schedule
-from .parts.schedule.buffer import Buffer as _Buffer
+from .parts.schedule.buffer import BufferedAsync as _BufferedAsync
 from .parts.schedule.by_size import BySize as _BySize
 from .parts.schedule.come_and_go import ComeAndGo as ComeAndGo
 from .parts.schedule.fixed_tick import FixedTick as FixedTick
 from .parts.schedule.fraction_sampler import FractionSampler as _FractionSampler
-from .parts.schedule.lockstep import Lockstep as _Lockstep
-from .parts.schedule.samplers import Fixed as _Fixed
-from .parts.schedule.samplers import Full as Full
-from .parts.schedule.samplers import InTurn as _InTurn
-from .parts.schedule.samplers import Poisson as _Poisson
+from .parts.schedule.lockstep import Synchronous as _Synchronous
+from .parts.schedule.samplers import AllClients as AllClients
+from .parts.schedule.samplers import PoissonSampler as _PoissonSampler
+from .parts.schedule.samplers import RoundRobin as _RoundRobin
+from .parts.schedule.samplers import UniformSampler as _UniformSampler
 from .parts.server.adaptive import Adaptive as _Adaptive
-from .parts.server.apply import Apply as _Apply
+from .parts.server.apply import ServerSGD as _ServerSGD
 from .parts.server.base import Server as Server
 from .parts.server.extrapolation import Extrapolation as _Extrapolation
-from .parts.server.momentum import Momentum as _Momentum
+from .parts.server.momentum import ServerMomentum as _ServerMomentum
 from .parts.server.weight_averaging import WeightAveraging as _WeightAveraging
 from .parts.task.array_reader import from_arrays as from_arrays
 from .parts.task.arrays import Arrays as _Arrays
@@ -408,10 +408,10 @@ from .parts.task.benchmarks.counties import Counties as Counties
 from .parts.task.benchmarks.fed_heart_disease import FedHeartDisease as FedHeartDisease
 from .parts.task.benchmarks.generated_clients import Cube as Cube
 from .parts.task.benchmarks.generated_clients import SyntheticClients as SyntheticClients
-from .parts.task.benchmarks.image_benchmarks import Cifar10 as Cifar10
-from .parts.task.benchmarks.image_benchmarks import Cifar100 as Cifar100
-from .parts.task.benchmarks.image_benchmarks import FashionMnist as FashionMnist
-from .parts.task.benchmarks.image_benchmarks import Femnist as Femnist
+from .parts.task.benchmarks.image_benchmarks import CIFAR10 as CIFAR10
+from .parts.task.benchmarks.image_benchmarks import CIFAR100 as CIFAR100
+from .parts.task.benchmarks.image_benchmarks import FEMNIST as FEMNIST
+from .parts.task.benchmarks.image_benchmarks import FashionMNIST as FashionMNIST
 from .parts.task.benchmarks.medical import HeartDisease as HeartDisease
 from .parts.task.benchmarks.medical import Parkinsons as Parkinsons
 from .parts.task.benchmarks.opposed_communities import OpposedCommunities as _OpposedCommunities
@@ -419,7 +419,7 @@ from .parts.task.benchmarks.points import Points as Points
 from .parts.task.benchmarks.shakespeare import Shakespeare as Shakespeare
 from .parts.task.benchmarks.shipped import Adult as _Adult
 from .parts.task.benchmarks.shipped import Digits as Digits
-from .parts.task.benchmarks.shipped import Mnist as Mnist
+from .parts.task.benchmarks.shipped import MNIST as MNIST
 from .parts.task.benchmarks.synthetic import TwoGaussians as TwoGaussians
 from .parts.task.benchmarks.unequal_groups import UnequalGroups as UnequalGroups
 from .parts.task.benchmarks.web_visits import WebVisits as _WebVisits
@@ -483,7 +483,7 @@ from .widgets.sweep.sweep_panel import SweepPanel as SweepPanel
 class AFL(_AFL):
     def __init__(self, rate: float = ...) -> None: ...
 class ALIE(_ALIE):
-    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., z: float | None = ..., liars: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
+    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., z: float | None = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
 class APFL(_APFL):
     def __init__(self, alpha: float = ..., *, local: Any = ..., correct: Any = ..., schedule: Any = ..., net: Any = ..., distribute: Any = ..., fairness: Any = ..., personalise: Any = ..., encode: Any = ..., aggregate: Any = ..., server: Any = ..., aggregation: Any = ..., aggregation_rule: Any = ..., aggregator: Any = ..., client_optimiser: Any = ..., client_optimizer: Any = ..., codec: Any = ..., compression: Any = ..., compressor: Any = ..., local_optimiser: Any = ..., local_optimizer: Any = ..., model: Any = ..., model_fn: Any = ..., module: Any = ..., optimiser: Any = ..., optimizer: Any = ..., personalisation: Any = ..., personalization: Any = ..., personalize: Any = ..., server_optimiser: Any = ..., server_optimizer: Any = ...) -> None: ...
 class AcsIncome(_AcsIncome):
@@ -498,17 +498,15 @@ class AdaptiveClip(_AdaptiveClip):
     def __init__(self, *, secret_noise: bool | None = ..., start: float = ..., quantile: float = ..., rate: float = ..., noise_multiplier: float | None = ..., epsilon: float | None = ..., count_noise: float | None = ..., delta: float | None = ..., eps: float | None = ..., target_delta: float | None = ..., target_epsilon: float | None = ...) -> None: ...
 class Adult(_Adult):
     def __init__(self, *, sensitive: Any = ..., withhold: bool = ..., loss: Any = ..., metrics: Any = ..., higher_is_better: bool | None = ..., group: Any = ..., sensitive_features: Any = ...) -> None: ...
-class Apply(_Apply):
-    def __init__(self, lr: float = ..., *, eta: float = ..., learning_rate: float = ..., server_learning_rate: float = ..., server_lr: float = ...) -> None: ...
 class Arrays(_Arrays):
     def __init__(self, *, kind: Any = ..., shape: Any = ..., labels: Any = ..., groups: Any = ..., clients: Any = ..., favourable: int | None = ..., test_share: float = ..., validation: float = ..., validation_samples: int = ..., metrics: Any = ..., higher_is_better: bool | None = ..., objective: Any = ..., width: int | None = ..., target_dims: int = ..., target_mean: Any = ..., target_std: Any = ..., channel_masks: bool = ..., float_labels: bool = ..., column_labels: bool = ..., probabilities: bool = ..., class_axis: Any = ..., ignore_index: int = ..., positive: int | None = ..., stratified: bool = ..., whole_persons: bool = ..., scaling_follows_model: bool = ..., own_test_set: bool = ..., own_hashes: Any = ..., title: Any = ..., sha256: Any = ..., split: Any = ..., appended: int = ..., used: Any = ..., integer_inputs: bool = ..., keep_rows: bool | None = ..., made_by: Any = ..., ids_of_copies: bool = ..., noisy_counts: bool = ..., image_bits: int = ..., memory_only: bool = ..., byte_texts: bool = ..., undeclared_scales: Any = ..., favorable: int | None = ..., outcome: Any = ..., target: Any = ..., val_size: float = ..., validation_fraction: float = ..., validation_split: float = ..., y: Any = ...) -> None: ...
 class AustenTransformer(_AustenTransformer):
     def __init__(self, layers: int = ...) -> None: ...
 class Backdoor(_Backdoor):
-    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., target: int = ..., share: float = ..., size: int = ..., value: float = ..., factor: float = ..., liars: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
+    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., target: int = ..., share: float = ..., size: int = ..., value: float = ..., factor: float = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
 class Bottleneck(_Bottleneck):
     def __init__(self, of: Any = ..., *, head: Any = ..., width: int = ..., layers: Any = ...) -> None: ...
-class Buffer(_Buffer):
+class BufferedAsync(_BufferedAsync):
     def __init__(self, size: int = ..., *, spread: float = ..., slow: float = ..., slow_factor: float = ..., weights: Any = ..., staleness: float = ..., unseen: float = ...) -> None: ...
 class Bulyan(_Bulyan):
     def __init__(self, f: int = ..., *, n_byzantine: int = ..., num_byzantine: int = ..., num_malicious: int = ..., num_malicious_clients: int = ..., num_malicious_nodes: int = ...) -> None: ...
@@ -522,6 +520,8 @@ class BySize(_BySize):
     def __init__(self, m: int = ..., *, clients_per_round: int = ..., cohort_size: int = ..., num_sampled_clients: int = ...) -> None: ...
 class CNN(_CNN):
     def __init__(self, channels: int = ..., *, hidden: int = ..., groups: int | None = ..., batch_norm: bool = ..., hidden_dims: int = ..., hidden_layer_sizes: int = ..., hidden_sizes: int = ...) -> None: ...
+class CentralDP(_CentralDP):
+    def __init__(self, *, secret_noise: bool | None = ..., clip: float = ..., noise_multiplier: float | None = ..., epsilon: float | None = ..., delta: float | None = ..., clip_norm: float = ..., clipping_bound: float = ..., clipping_norm: float = ..., eps: float | None = ..., l2_norm_clip: float = ..., max_grad_norm: float = ..., target_delta: float | None = ..., target_epsilon: float | None = ...) -> None: ...
 class Centralised(_Centralised):
     def __init__(self, *, local: Any = ..., correct: Any = ..., schedule: Any = ..., net: Any = ..., distribute: Any = ..., fairness: Any = ..., personalise: Any = ..., encode: Any = ..., aggregate: Any = ..., server: Any = ..., aggregation: Any = ..., aggregation_rule: Any = ..., aggregator: Any = ..., client_optimiser: Any = ..., client_optimizer: Any = ..., codec: Any = ..., compression: Any = ..., compressor: Any = ..., local_optimiser: Any = ..., local_optimizer: Any = ..., model: Any = ..., model_fn: Any = ..., module: Any = ..., optimiser: Any = ..., optimizer: Any = ..., personalisation: Any = ..., personalization: Any = ..., personalize: Any = ..., server_optimiser: Any = ..., server_optimizer: Any = ...) -> None: ...
 class CharLSTM(_CharLSTM):
@@ -534,25 +534,25 @@ class ControlVariate(_ControlVariate):
     def __init__(self, weighted: bool | None = ...) -> None: ...
 class CorrelatedNoise(_CorrelatedNoise):
     def __init__(self, *, secret_noise: bool | None = ..., mechanism: Any = ..., clip: float = ..., noise_multiplier: float | None = ..., epsilon: float | None = ..., delta: float | None = ..., clip_norm: float = ..., clipping_bound: float = ..., clipping_norm: float = ..., eps: float | None = ..., l2_norm_clip: float = ..., max_grad_norm: float = ..., target_delta: float | None = ..., target_epsilon: float | None = ...) -> None: ...
+class DRIVE(_DRIVE):
+    def __init__(self, log2_piece: int = ...) -> None: ...
 class Datasets(_Datasets):
     def __init__(self, *, kind: Any = ..., shape: Any = ..., labels: Any = ..., groups: Any = ..., clients: Any = ..., favourable: int | None = ..., test_share: float = ..., validation: float = ..., validation_samples: int = ..., metrics: Any = ..., higher_is_better: bool | None = ..., objective: Any = ..., width: int | None = ..., target_dims: int = ..., target_mean: Any = ..., target_std: Any = ..., channel_masks: bool = ..., float_labels: bool = ..., column_labels: bool = ..., probabilities: bool = ..., class_axis: Any = ..., ignore_index: int = ..., positive: int | None = ..., stratified: bool = ..., whole_persons: bool = ..., scaling_follows_model: bool = ..., own_test_set: bool = ..., own_hashes: Any = ..., title: Any = ..., sha256: Any = ..., code_sha256: Any = ..., names_clients: bool = ..., batch_size: int | None = ..., drop_last: bool = ..., disjoint_test: bool = ..., unlabelled_sha256: Any = ..., shared_split: bool = ..., originals: Any = ..., keep_rows: bool = ..., favorable: int | None = ..., outcome: Any = ..., target: Any = ..., unlabeled_sha256: Any = ..., val_size: float = ..., validation_fraction: float = ..., validation_split: float = ..., y: Any = ...) -> None: ...
 class DifferentNets(_DifferentNets):
     def __init__(self, nets: Any = ...) -> None: ...
 class Dirichlet(_Dirichlet):
     def __init__(self, alpha: float = ..., *, clients: int = ..., min_rows: int = ..., alike: int = ..., balance: bool = ..., concentration: float = ..., dirichlet_alpha: float = ..., min_partition_size: int = ..., n_clients: int = ..., num_clients: int = ..., num_partitions: int = ..., num_supernodes: int = ...) -> None: ...
-class DiscreteGaussian(_DiscreteGaussian):
+class DistributedDP(_DistributedDP):
     def __init__(self, *, secret_noise: bool | None = ..., clip: float = ..., noise_multiplier: float | None = ..., epsilon: float | None = ..., delta: float | None = ..., rotate: bool = ..., rounding: Any = ..., clip_norm: float = ..., clipping_bound: float = ..., clipping_norm: float = ..., eps: float | None = ..., l2_norm_clip: float = ..., max_grad_norm: float = ..., target_delta: float | None = ..., target_epsilon: float | None = ...) -> None: ...
 class Ditto(_Ditto):
     def __init__(self, mu: float = ..., *, local: Any = ..., correct: Any = ..., schedule: Any = ..., net: Any = ..., distribute: Any = ..., fairness: Any = ..., personalise: Any = ..., encode: Any = ..., aggregate: Any = ..., server: Any = ..., aggregation: Any = ..., aggregation_rule: Any = ..., aggregator: Any = ..., client_optimiser: Any = ..., client_optimizer: Any = ..., codec: Any = ..., compression: Any = ..., compressor: Any = ..., lam: float = ..., lambda_: float = ..., lmbda: float = ..., local_optimiser: Any = ..., local_optimizer: Any = ..., model: Any = ..., model_fn: Any = ..., module: Any = ..., optimiser: Any = ..., optimizer: Any = ..., personalisation: Any = ..., personalization: Any = ..., personalize: Any = ..., server_optimiser: Any = ..., server_optimizer: Any = ...) -> None: ...
 class DriftReset(_DriftReset):
     def __init__(self, *, lr: float | Literal["auto"] = ..., epochs: int | Literal["auto"] = ..., batch: int | None | Literal["auto"] = ..., base_optimiser: Any = ..., threshold: float = ..., base_optimizer: Any = ..., batch_size: int | None | Literal["auto"] = ..., client_lr: float | Literal["auto"] = ..., eta_l: float | Literal["auto"] = ..., expected_batch_size: int | None | Literal["auto"] = ..., learning_rate: float | Literal["auto"] = ..., learning_rate_init: float | Literal["auto"] = ..., local_batch_size: int | None | Literal["auto"] = ..., local_epochs: int | Literal["auto"] = ..., local_lr: float | Literal["auto"] = ..., n_epochs: int | Literal["auto"] = ..., num_epochs: int | Literal["auto"] = ...) -> None: ...
-class Drive(_Drive):
-    def __init__(self, log2_piece: int = ...) -> None: ...
 class DynamicRegulariser(_DynamicRegulariser):
     def __init__(self, alpha: float = ...) -> None: ...
 class Evaluation(_Evaluation):
     def __init__(self, *, every: int = ..., clients: int = ..., validation: float | None = ..., readings: Any = ..., monitor: Any = ..., mode: Any = ..., patience: int | None = ..., min_delta: float = ..., target: float | None = ..., keep_best: bool = ..., record_updates: bool = ..., adapt_steps: int | None = ..., adapt_lr: float = ..., adapt_shots: int | None = ..., test_personalised: Any = ..., start: int = ..., hash_split: bool = ..., eval_every: int = ..., eval_interval: int = ..., evaluation_interval: int = ..., metrics: Any = ..., n_iter_no_change: int | None = ..., test_personalized: Any = ..., tol: float = ...) -> None: ...
-class ExactLora(_ExactLora):
+class ExactLoRA(_ExactLoRA):
     def __init__(self, of: Any = ..., *, head: Any = ..., rank: int = ..., alpha: int = ..., residual_rank: int = ..., layers: Any = ..., lora_alpha: int = ..., r: int = ...) -> None: ...
 class Extrapolation(_Extrapolation):
     def __init__(self, eps: float = ...) -> None: ...
@@ -608,8 +608,6 @@ class FedSAM(_FedSAM):
     def __init__(self, rho: float = ..., *, local: Any = ..., correct: Any = ..., schedule: Any = ..., net: Any = ..., distribute: Any = ..., fairness: Any = ..., personalise: Any = ..., encode: Any = ..., aggregate: Any = ..., server: Any = ..., aggregation: Any = ..., aggregation_rule: Any = ..., aggregator: Any = ..., client_optimiser: Any = ..., client_optimizer: Any = ..., codec: Any = ..., compression: Any = ..., compressor: Any = ..., local_optimiser: Any = ..., local_optimizer: Any = ..., model: Any = ..., model_fn: Any = ..., module: Any = ..., optimiser: Any = ..., optimizer: Any = ..., personalisation: Any = ..., personalization: Any = ..., personalize: Any = ..., server_optimiser: Any = ..., server_optimizer: Any = ...) -> None: ...
 class FedYogi(_FedYogi):
     def __init__(self, *, lr: float = ..., beta1: float = ..., beta2: float = ..., tau: float = ..., local: Any = ..., correct: Any = ..., schedule: Any = ..., net: Any = ..., distribute: Any = ..., fairness: Any = ..., personalise: Any = ..., encode: Any = ..., aggregate: Any = ..., server: Any = ..., aggregation: Any = ..., aggregation_rule: Any = ..., aggregator: Any = ..., beta_1: float = ..., beta_2: float = ..., client_optimiser: Any = ..., client_optimizer: Any = ..., codec: Any = ..., compression: Any = ..., compressor: Any = ..., eta: float = ..., learning_rate: float = ..., local_optimiser: Any = ..., local_optimizer: Any = ..., model: Any = ..., model_fn: Any = ..., module: Any = ..., optimiser: Any = ..., optimizer: Any = ..., personalisation: Any = ..., personalization: Any = ..., personalize: Any = ..., server_learning_rate: float = ..., server_lr: float = ..., server_optimiser: Any = ..., server_optimizer: Any = ...) -> None: ...
-class Fixed(_Fixed):
-    def __init__(self, m: int = ..., *, clients_per_round: int = ..., cohort_size: int = ..., num_sampled_clients: int = ...) -> None: ...
 class Float16(_Float16):
     def __init__(self, format: Any = ...) -> None: ...
 class FoolsGold(_FoolsGold):
@@ -617,15 +615,13 @@ class FoolsGold(_FoolsGold):
 class FractionSampler(_FractionSampler):
     def __init__(self, fraction: float = ...) -> None: ...
 class FreeRider(_FreeRider):
-    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., size: float = ..., liars: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
+    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., size: float = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
 class GCE(_GCE):
     def __init__(self, *, lr: float | Literal["auto"] = ..., epochs: int | Literal["auto"] = ..., batch: int | None | Literal["auto"] = ..., base_optimiser: Any = ..., q: float = ..., base_optimizer: Any = ..., batch_size: int | None | Literal["auto"] = ..., client_lr: float | Literal["auto"] = ..., eta_l: float | Literal["auto"] = ..., expected_batch_size: int | None | Literal["auto"] = ..., learning_rate: float | Literal["auto"] = ..., learning_rate_init: float | Literal["auto"] = ..., local_batch_size: int | None | Literal["auto"] = ..., local_epochs: int | Literal["auto"] = ..., local_lr: float | Literal["auto"] = ..., n_epochs: int | Literal["auto"] = ..., num_epochs: int | Literal["auto"] = ...) -> None: ...
 class GCN(_GCN):
     def __init__(self, hidden: int = ..., *, hidden_dims: int = ..., hidden_layer_sizes: int = ..., hidden_sizes: int = ...) -> None: ...
-class Gaussian(_Gaussian):
-    def __init__(self, *, secret_noise: bool | None = ..., clip: float = ..., noise_multiplier: float | None = ..., epsilon: float | None = ..., delta: float | None = ..., clip_norm: float = ..., clipping_bound: float = ..., clipping_norm: float = ..., eps: float | None = ..., l2_norm_clip: float = ..., max_grad_norm: float = ..., target_delta: float | None = ..., target_epsilon: float | None = ...) -> None: ...
 class GaussianNoise(_GaussianNoise):
-    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., std: float = ..., how: Any = ..., liars: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
+    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., std: float = ..., how: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
 class HeadThenBody(_HeadThenBody):
     def __init__(self, *, base_optimiser: Any = ..., lr: float | Literal["auto"] = ..., head_epochs: int = ..., epochs: int | Literal["auto"] = ..., batch: int | None | Literal["auto"] = ..., momentum: float = ..., base_optimizer: Any = ..., batch_size: int | None | Literal["auto"] = ..., client_lr: float | Literal["auto"] = ..., eta_l: float | Literal["auto"] = ..., expected_batch_size: int | None | Literal["auto"] = ..., learning_rate: float | Literal["auto"] = ..., learning_rate_init: float | Literal["auto"] = ..., local_batch_size: int | None | Literal["auto"] = ..., local_epochs: int | Literal["auto"] = ..., local_lr: float | Literal["auto"] = ..., n_epochs: int | Literal["auto"] = ..., num_epochs: int | Literal["auto"] = ...) -> None: ...
 class HiddenLabels(_HiddenLabels):
@@ -634,40 +630,38 @@ class HuggingFace(_HuggingFace):
     def __init__(self, path: Any = ..., *, softmax: Any = ..., numeric_labels: Any = ..., quantisation: Any = ..., gradient_checkpointing: bool = ..., quantization: Any = ...) -> None: ...
 class IID(_IID):
     def __init__(self, clients: int = ..., *, n_clients: int = ..., num_clients: int = ..., num_partitions: int = ..., num_supernodes: int = ...) -> None: ...
-class InTurn(_InTurn):
-    def __init__(self, size: int = ...) -> None: ...
 class InnerProduct(_InnerProduct):
-    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., epsilon: float = ..., liars: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
+    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., epsilon: float = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
 class Interactions(_Interactions):
     def __init__(self, *, kind: Any = ..., shape: Any = ..., labels: Any = ..., groups: Any = ..., clients: Any = ..., favourable: int | None = ..., test_share: float = ..., validation: float = ..., validation_samples: int = ..., metrics: Any = ..., higher_is_better: bool | None = ..., objective: Any = ..., width: int | None = ..., target_dims: int = ..., target_mean: Any = ..., target_std: Any = ..., channel_masks: bool = ..., float_labels: bool = ..., column_labels: bool = ..., probabilities: bool = ..., class_axis: Any = ..., ignore_index: int = ..., positive: int | None = ..., stratified: bool = ..., whole_persons: bool = ..., scaling_follows_model: bool = ..., own_test_set: bool = ..., own_hashes: Any = ..., title: Any = ..., sha256: Any = ..., split: Any = ..., appended: int = ..., used: Any = ..., integer_inputs: bool = ..., keep_rows: bool | None = ..., made_by: Any = ..., ids_of_copies: bool = ..., noisy_counts: bool = ..., image_bits: int = ..., memory_only: bool = ..., byte_texts: bool = ..., undeclared_scales: Any = ..., k: int = ..., primary_metric: Any = ..., favorable: int | None = ..., outcome: Any = ..., target: Any = ..., val_size: float = ..., validation_fraction: float = ..., validation_split: float = ..., y: Any = ...) -> None: ...
-class KeepLayers(_KeepLayers):
-    def __init__(self, layers: Any = ...) -> None: ...
 class Krum(_Krum):
     def __init__(self, f: int = ..., *, select: int = ..., n_byzantine: int = ..., num_byzantine: int = ..., num_malicious: int = ..., num_malicious_clients: int = ..., num_malicious_nodes: int = ..., num_nodes_to_select: int = ...) -> None: ...
 class LGFedAvg(_LGFedAvg):
     def __init__(self, *, lr: float | Literal["auto"] = ..., epochs: int | Literal["auto"] = ..., batch: int | None | Literal["auto"] = ..., base_optimiser: Any = ..., base_optimizer: Any = ..., batch_size: int | None | Literal["auto"] = ..., client_lr: float | Literal["auto"] = ..., eta_l: float | Literal["auto"] = ..., expected_batch_size: int | None | Literal["auto"] = ..., learning_rate: float | Literal["auto"] = ..., learning_rate_init: float | Literal["auto"] = ..., local_batch_size: int | None | Literal["auto"] = ..., local_epochs: int | Literal["auto"] = ..., local_lr: float | Literal["auto"] = ..., n_epochs: int | Literal["auto"] = ..., num_epochs: int | Literal["auto"] = ...) -> None: ...
 class LabelFlip(_LabelFlip):
-    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., liars: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
+    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
 class LabelsPerClient(_LabelsPerClient):
     def __init__(self, labels: int = ..., *, clients: int = ..., sigma: float = ..., adjacent: bool = ..., min_rows: int = ..., classes_per_client: int = ..., min_partition_size: int = ..., n_clients: int = ..., num_classes_per_partition: int = ..., num_clients: int = ..., num_partitions: int = ..., num_supernodes: int = ...) -> None: ...
 class LeNet(_LeNet):
     def __init__(self, pad: bool = ...) -> None: ...
-class LocalNoise(_LocalNoise):
+class LoRA(_LoRA):
+    def __init__(self, of: Any = ..., *, head: Any = ..., rank: int = ..., alpha: int = ..., layers: Any = ..., freeze_a: bool = ..., lora_alpha: int = ..., r: int = ...) -> None: ...
+class LocalDP(_LocalDP):
     def __init__(self, *, secret_noise: bool | None = ..., mechanism: Any = ..., clip: float = ..., noise_multiplier: float | None = ..., epsilon: float | None = ..., delta: float | None = ..., clip_norm: float = ..., clipping_bound: float = ..., clipping_norm: float = ..., eps: float | None = ..., l2_norm_clip: float = ..., max_grad_norm: float = ..., target_delta: float | None = ..., target_epsilon: float | None = ...) -> None: ...
+class LocalLayers(_LocalLayers):
+    def __init__(self, layers: Any = ...) -> None: ...
 class LocalOnly(_LocalOnly):
     def __init__(self, *, local: Any = ..., correct: Any = ..., schedule: Any = ..., net: Any = ..., distribute: Any = ..., fairness: Any = ..., personalise: Any = ..., encode: Any = ..., aggregate: Any = ..., server: Any = ..., aggregation: Any = ..., aggregation_rule: Any = ..., aggregator: Any = ..., client_optimiser: Any = ..., client_optimizer: Any = ..., codec: Any = ..., compression: Any = ..., compressor: Any = ..., local_optimiser: Any = ..., local_optimizer: Any = ..., model: Any = ..., model_fn: Any = ..., module: Any = ..., optimiser: Any = ..., optimizer: Any = ..., personalisation: Any = ..., personalization: Any = ..., personalize: Any = ..., server_optimiser: Any = ..., server_optimizer: Any = ...) -> None: ...
-class Lockstep(_Lockstep):
-    def __init__(self, sampler: Any = ..., *, dropout: float = ..., spread: float = ..., slow: float = ..., slow_factor: float = ..., clients: Any = ..., unseen: float = ..., client_dropout: float = ..., client_dropout_rate: float = ..., clients_per_round: Any = ...) -> None: ...
 class LogByte(_LogByte):
     def __init__(self, low: float = ...) -> None: ...
 class Logistic(_Logistic):
     def __init__(self, single_logit: bool = ...) -> None: ...
-class Lora(_Lora):
-    def __init__(self, of: Any = ..., *, head: Any = ..., rank: int = ..., alpha: int = ..., layers: Any = ..., freeze_a: bool = ..., lora_alpha: int = ..., r: int = ...) -> None: ...
 class LowRank(_LowRank):
     def __init__(self, rank: int = ..., *, feedback: bool = ..., error_feedback: bool = ...) -> None: ...
 class MLP(_MLP):
     def __init__(self, hidden: Any = ..., *, hidden_dims: Any = ..., hidden_layer_sizes: Any = ..., hidden_sizes: Any = ...) -> None: ...
+class MOON(_MOON):
+    def __init__(self, mu: float = ..., *, temperature: float = ..., local: Any = ..., correct: Any = ..., schedule: Any = ..., net: Any = ..., distribute: Any = ..., fairness: Any = ..., personalise: Any = ..., encode: Any = ..., aggregate: Any = ..., server: Any = ..., aggregation: Any = ..., aggregation_rule: Any = ..., aggregator: Any = ..., client_optimiser: Any = ..., client_optimizer: Any = ..., codec: Any = ..., compression: Any = ..., compressor: Any = ..., local_optimiser: Any = ..., local_optimizer: Any = ..., model: Any = ..., model_fn: Any = ..., module: Any = ..., optimiser: Any = ..., optimizer: Any = ..., personalisation: Any = ..., personalization: Any = ..., personalize: Any = ..., proximal_mu: float = ..., server_optimiser: Any = ..., server_optimizer: Any = ...) -> None: ...
 class MajoritySign(_MajoritySign):
     def __init__(self, step: float = ...) -> None: ...
 class Masked(_Masked):
@@ -677,19 +671,15 @@ class MeanAroundMedian(_MeanAroundMedian):
 class MethodAggregation(_MethodAggregation):
     def __init__(self, weights: Any = ...) -> None: ...
 class Mimic(_Mimic):
-    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., keep_victim: bool = ..., liars: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
+    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., keep_victim: bool = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
 class MinMax(_MinMax):
-    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., direction: Any = ..., liars: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
+    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., direction: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
 class MinSum(_MinSum):
-    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., direction: Any = ..., liars: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
+    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., direction: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
 class Mixture(_Mixture):
     def __init__(self, alpha: float = ...) -> None: ...
 class MixtureOfShards(_MixtureOfShards):
     def __init__(self, *, of: Any = ..., head: Any = ..., rank: int = ..., pool: float = ..., shards: int = ..., private: float = ..., dissociate: bool = ..., layers: Any = ..., r: int = ...) -> None: ...
-class Momentum(_Momentum):
-    def __init__(self, *, lr: float = ..., beta: float = ..., nesterov: bool = ..., eta: float = ..., learning_rate: float = ..., momentum: float = ..., server_learning_rate: float = ..., server_lr: float = ..., server_momentum: float = ...) -> None: ...
-class Moon(_Moon):
-    def __init__(self, mu: float = ..., *, temperature: float = ..., local: Any = ..., correct: Any = ..., schedule: Any = ..., net: Any = ..., distribute: Any = ..., fairness: Any = ..., personalise: Any = ..., encode: Any = ..., aggregate: Any = ..., server: Any = ..., aggregation: Any = ..., aggregation_rule: Any = ..., aggregator: Any = ..., client_optimiser: Any = ..., client_optimizer: Any = ..., codec: Any = ..., compression: Any = ..., compressor: Any = ..., local_optimiser: Any = ..., local_optimizer: Any = ..., model: Any = ..., model_fn: Any = ..., module: Any = ..., optimiser: Any = ..., optimizer: Any = ..., personalisation: Any = ..., personalization: Any = ..., personalize: Any = ..., proximal_mu: float = ..., server_optimiser: Any = ..., server_optimizer: Any = ...) -> None: ...
 class MultiHeadRouting(_MultiHeadRouting):
     def __init__(self, *, of: Any = ..., head: Any = ..., skills: int = ..., heads: int = ..., rank: int = ..., gain: float = ..., layers: Any = ..., r: int = ...) -> None: ...
 class Natural(_Natural):
@@ -710,7 +700,7 @@ class ParityPenalty(_ParityPenalty):
     def __init__(self, weight: float = ...) -> None: ...
 class PerFedAvg(_PerFedAvg):
     def __init__(self, *, lr: float | Literal["auto"] = ..., epochs: int | Literal["auto"] = ..., batch: int | None | Literal["auto"] = ..., base_optimiser: Any = ..., alpha: float = ..., base_optimizer: Any = ..., batch_size: int | None | Literal["auto"] = ..., client_lr: float | Literal["auto"] = ..., eta_l: float | Literal["auto"] = ..., expected_batch_size: int | None | Literal["auto"] = ..., learning_rate: float | Literal["auto"] = ..., learning_rate_init: float | Literal["auto"] = ..., local_batch_size: int | None | Literal["auto"] = ..., local_epochs: int | Literal["auto"] = ..., local_lr: float | Literal["auto"] = ..., n_epochs: int | Literal["auto"] = ..., num_epochs: int | Literal["auto"] = ...) -> None: ...
-class Poisson(_Poisson):
+class PoissonSampler(_PoissonSampler):
     def __init__(self, q: float = ..., *, cap: int | None = ..., sample_rate: float = ...) -> None: ...
 class Pooled(_Pooled):
     def __init__(self, of: Any = ...) -> None: ...
@@ -754,16 +744,22 @@ class Reweigh(_Reweigh):
     def __init__(self, scope: Any = ...) -> None: ...
 class Ring(_Ring):
     def __init__(self, reach: int = ...) -> None: ...
+class RoundRobin(_RoundRobin):
+    def __init__(self, size: int = ...) -> None: ...
+class SCAFFOLD(_SCAFFOLD):
+    def __init__(self, *, weighted: bool | None = ..., local: Any = ..., correct: Any = ..., schedule: Any = ..., net: Any = ..., distribute: Any = ..., fairness: Any = ..., personalise: Any = ..., encode: Any = ..., aggregate: Any = ..., server: Any = ..., aggregation: Any = ..., aggregation_rule: Any = ..., aggregator: Any = ..., client_optimiser: Any = ..., client_optimizer: Any = ..., codec: Any = ..., compression: Any = ..., compressor: Any = ..., local_optimiser: Any = ..., local_optimizer: Any = ..., model: Any = ..., model_fn: Any = ..., module: Any = ..., optimiser: Any = ..., optimizer: Any = ..., personalisation: Any = ..., personalization: Any = ..., personalize: Any = ..., server_optimiser: Any = ..., server_optimizer: Any = ...) -> None: ...
 class SGD(_SGD):
     def __init__(self, lr: float | Literal["auto"] = ..., *, epochs: int | None | Literal["auto"] = ..., steps: int | None = ..., batch: int | None | Literal["auto"] = ..., momentum: float = ..., keep_momentum: bool = ..., weight_decay: float | Literal["auto"] = ..., clip: float | None = ..., schedule: Any = ..., lr_end: float = ..., lr_decay: float = ..., lr_every: int = ..., stragglers: float = ..., correct: Any = ..., batch_size: int | None | Literal["auto"] = ..., client_lr: float | Literal["auto"] = ..., clip_norm: float | None = ..., eta_l: float | Literal["auto"] = ..., expected_batch_size: int | None | Literal["auto"] = ..., l2_norm_clip: float | None = ..., learning_rate: float | Literal["auto"] = ..., learning_rate_init: float | Literal["auto"] = ..., local_batch_size: int | None | Literal["auto"] = ..., local_epochs: int | None | Literal["auto"] = ..., local_lr: float | Literal["auto"] = ..., local_steps: int | None = ..., max_grad_norm: float | None = ..., max_norm: float | None = ..., n_epochs: int | None | Literal["auto"] = ..., n_steps: int | None = ..., num_epochs: int | None | Literal["auto"] = ..., num_steps: int | None = ...) -> None: ...
-class Scaffold(_Scaffold):
-    def __init__(self, *, weighted: bool | None = ..., local: Any = ..., correct: Any = ..., schedule: Any = ..., net: Any = ..., distribute: Any = ..., fairness: Any = ..., personalise: Any = ..., encode: Any = ..., aggregate: Any = ..., server: Any = ..., aggregation: Any = ..., aggregation_rule: Any = ..., aggregator: Any = ..., client_optimiser: Any = ..., client_optimizer: Any = ..., codec: Any = ..., compression: Any = ..., compressor: Any = ..., local_optimiser: Any = ..., local_optimizer: Any = ..., model: Any = ..., model_fn: Any = ..., module: Any = ..., optimiser: Any = ..., optimizer: Any = ..., personalisation: Any = ..., personalization: Any = ..., personalize: Any = ..., server_optimiser: Any = ..., server_optimizer: Any = ...) -> None: ...
 class Scaled(_Scaled):
-    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., factor: float = ..., liars: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
+    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., factor: float = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
 class ScaledByClient(_ScaledByClient):
     def __init__(self, of: Any = ...) -> None: ...
-class SecureSum(_SecureSum):
+class SecureAggregation(_SecureAggregation):
     def __init__(self, *, bits: Any = ..., fraction: int | None = ..., neighbours: int = ..., density: int | None = ..., neighbors: int = ..., ratio: int | None = ...) -> None: ...
+class ServerMomentum(_ServerMomentum):
+    def __init__(self, *, lr: float = ..., beta: float = ..., nesterov: bool = ..., eta: float = ..., learning_rate: float = ..., momentum: float = ..., server_learning_rate: float = ..., server_lr: float = ..., server_momentum: float = ...) -> None: ...
+class ServerSGD(_ServerSGD):
+    def __init__(self, lr: float = ..., *, eta: float = ..., learning_rate: float = ..., server_learning_rate: float = ..., server_lr: float = ...) -> None: ...
 class Shards(_Shards):
     def __init__(self, clients: int = ..., *, shards: int = ..., n_clients: int = ..., num_clients: int = ..., num_partitions: int = ..., num_shards_per_partition: int = ..., num_supernodes: int = ..., shards_per_client: int = ...) -> None: ...
 class SharpnessAware(_SharpnessAware):
@@ -771,13 +767,15 @@ class SharpnessAware(_SharpnessAware):
 class Sign(_Sign):
     def __init__(self, feedback: bool = ..., *, error_feedback: bool = ...) -> None: ...
 class SignFlip(_SignFlip):
-    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., scale: float = ..., liars: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
+    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., scale: float = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
 class SoftPrompt(_SoftPrompt):
     def __init__(self, of: Any = ..., *, head: Any = ..., length: int = ...) -> None: ...
 class SplitFed(_SplitFed):
     def __init__(self, *, lr: float | Literal["auto"] = ..., epochs: int | Literal["auto"] = ..., batch: int | None | Literal["auto"] = ..., base_optimiser: Any = ..., cut: Any = ..., base_optimizer: Any = ..., batch_size: int | None | Literal["auto"] = ..., client_lr: float | Literal["auto"] = ..., eta_l: float | Literal["auto"] = ..., expected_batch_size: int | None | Literal["auto"] = ..., learning_rate: float | Literal["auto"] = ..., learning_rate_init: float | Literal["auto"] = ..., local_batch_size: int | None | Literal["auto"] = ..., local_epochs: int | Literal["auto"] = ..., local_lr: float | Literal["auto"] = ..., n_epochs: int | Literal["auto"] = ..., num_epochs: int | Literal["auto"] = ...) -> None: ...
 class Sybils(_Sybils):
-    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., one: int = ..., other: int = ..., liars: Any = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
+    def __init__(self, malicious: Any = ..., *, malicious_count: int | None = ..., one: int = ..., other: int = ..., fraction: Any = ..., malicious_fraction: Any = ..., n_attackers: int | None = ..., n_malicious: int | None = ..., num_attackers: int | None = ..., num_malicious: int | None = ..., num_malicious_clients: int | None = ...) -> None: ...
+class Synchronous(_Synchronous):
+    def __init__(self, sampler: Any = ..., *, dropout: float = ..., spread: float = ..., slow: float = ..., slow_factor: float = ..., clients: Any = ..., unseen: float = ..., client_dropout: float = ..., client_dropout_rate: float = ..., clients_per_round: Any = ...) -> None: ...
 class TERM(_TERM):
     def __init__(self, t: float = ...) -> None: ...
 class Ternary(_Ternary):
@@ -790,6 +788,8 @@ class TopK(_TopK):
     def __init__(self, fraction: float = ..., *, feedback: bool = ..., density: float = ..., error_feedback: bool = ..., ratio: float = ...) -> None: ...
 class TrimmedMean(_TrimmedMean):
     def __init__(self, f: int = ..., *, n_byzantine: int = ..., num_byzantine: int = ..., num_malicious: int = ..., num_malicious_clients: int = ..., num_malicious_nodes: int = ...) -> None: ...
+class UniformSampler(_UniformSampler):
+    def __init__(self, m: int = ..., *, clients_per_round: int = ..., cohort_size: int = ..., num_sampled_clients: int = ...) -> None: ...
 class Vertical(_Vertical):
     def __init__(self, *, lr: float | Literal["auto"] = ..., epochs: int | Literal["auto"] = ..., batch: int | None | Literal["auto"] = ..., base_optimiser: Any = ..., noise: float = ..., base_optimizer: Any = ..., batch_size: int | None | Literal["auto"] = ..., client_lr: float | Literal["auto"] = ..., eta_l: float | Literal["auto"] = ..., expected_batch_size: int | None | Literal["auto"] = ..., learning_rate: float | Literal["auto"] = ..., learning_rate_init: float | Literal["auto"] = ..., local_batch_size: int | None | Literal["auto"] = ..., local_epochs: int | Literal["auto"] = ..., local_lr: float | Literal["auto"] = ..., n_epochs: int | Literal["auto"] = ..., num_epochs: int | Literal["auto"] = ...) -> None: ...
 class WarmStart(_WarmStart):
@@ -803,30 +803,6 @@ class WorstGroup(_WorstGroup):
 class Xavier(_Xavier):
     def __init__(self, of: Any = ...) -> None: ...
 
-ServerSGD = Apply
-BufferedAsync = Buffer
-CIFAR10 = Cifar10
-CIFAR100 = Cifar100
-DistributedDP = DiscreteGaussian
-DRIVE = Drive
-ExactLoRA = ExactLora
-FashionMNIST = FashionMnist
-FEMNIST = Femnist
-UniformSampler = Fixed
-AllClients = Full
-CentralDP = Gaussian
-RoundRobin = InTurn
-LocalLayers = KeepLayers
-LocalDP = LocalNoise
-Synchronous = Lockstep
-LoRA = Lora
-MNIST = Mnist
-ServerMomentum = Momentum
-MOON = Moon
-PoissonSampler = Poisson
-SCAFFOLD = Scaffold
-SecureAggregation = SecureSum
-Uncompressed = Update
 CenteredClipping = CentredClipping
 NearestNeighborMixing = NearestNeighbourMixing
 DynamicRegularizer = DynamicRegulariser
@@ -841,7 +817,7 @@ LogisticRegression = Logistic
 FedMedian = Median
 NaturalIdPartitioner = Natural
 DPSGD = PrivateSGD
-SecAgg = SecureSum
+SecAgg = SecureAggregation
 ShardPartitioner = Shards
 FedTrimmedAvg = TrimmedMean
 from_numpy = from_arrays

@@ -24,7 +24,6 @@ from safetensors.torch import load_file
 from torch import nn
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import bare_recipe
 from fedlab_widgets.core import events
 from fedlab_widgets.core.data.client_data import Data
 from fedlab_widgets.core.random import secret
@@ -35,6 +34,7 @@ from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.net.base import Net
 from fedlab_widgets.parts.task.base import Task
+from tests.small_recipes import light_recipe
 
 # Workers inherit it: each has a core to itself, and more threads would only wait for each other.
 os.environ.setdefault("OMP_NUM_THREADS", "1")
@@ -178,8 +178,8 @@ def shortened():
     """shortened(name, **changes) -> two rounds of a recipe, with less data, a smaller model or larger batches."""
 
     def shorten(name, **changes):
-        e = bare_recipe(name)   # the standard settings have more data
-        if fl.recipe(name).task == fl.Mnist() and e.task == fl.Adult() and not e.is_private:
+        e = light_recipe(name)   # the standard settings have more data
+        if fl.recipe(name).task == fl.MNIST() and e.task == fl.Adult() and not e.is_private:
             e = fl.Experiment(**dict(fl.recipe(name)) | {"task": fl.Digits()})   # `changed` would drop the attack
             e = e.changed(**{"partition.clients": min(e.partition.clients, 20)})
         local = dict(e.local)
@@ -345,7 +345,8 @@ def some():
         # Eight of ten clients: chunks of 2, 3 and 5 leave nobody alone.
         return fl.Experiment(**{
             "task": digits, "net": fl.MLP(hidden=(16,)), "partition": fl.Dirichlet(clients=10, alpha=0.4), "seed": 5,
-            "schedule": fl.Lockstep(sampler=fl.Fixed(m=8)), "local": fl.SGD(epochs=1, batch=16, momentum=0.5, lr=0.05),
+            "schedule": fl.Synchronous(sampler=fl.UniformSampler(m=8)),
+            "local": fl.SGD(epochs=1, batch=16, momentum=0.5, lr=0.05),
             "rounds": 2,
         } | fields)
 

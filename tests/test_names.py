@@ -11,16 +11,17 @@ import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES
 
 PROMISED = """Experiment Evaluation recipe run stream open_run Run decompose catalogue part check_part from_arrays Adult
-    Mnist Digits Logistic MLP CNN IID Dirichlet ByGroup Masked Lockstep Full Fixed Poisson Broadcast SGD Proximal
-    ControlVariate Update TopK SignFlip LabelFlip Gaussian Mean Median Apply Adaptive Stacked OneByOne""".split()
+    MNIST Digits Logistic MLP CNN IID Dirichlet ByGroup Masked Synchronous AllClients UniformSampler PoissonSampler
+    Broadcast SGD Proximal ControlVariate Uncompressed TopK SignFlip LabelFlip CentralDP Mean Median ServerSGD
+    Adaptive Stacked OneByOne""".split()
 PARTS = {   # slot: names of the issue
     "task": "adult mnist digits", "net": "logistic mlp cnn", "partition": "iid dirichlet by_group masked",
-    "schedule": "lockstep", "sampler": "full fixed poisson", "distribute": "broadcast", "local": "sgd",
-    "correct": "proximal control_variate", "encode": "update top_k", "attack": "sign_flip label_flip",
-    "privatise": "gaussian", "aggregate": "mean median", "server": "apply adaptive",
+    "schedule": "synchronous", "sampler": "all_clients uniform_sampler poisson_sampler", "distribute": "broadcast",
+    "local": "sgd",
+    "correct": "proximal control_variate", "encode": "uncompressed top_k", "attack": "sign_flip label_flip",
+    "privatise": "central_dp", "aggregate": "mean median", "server": "server_sgd adaptive",
 }
 COLUMNS = ("round time trips seconds accuracy loss mean_client worst_client best_client bytes_up bytes_down epsilon "
            "global_disparity local_disparity unique redundant masked unique_corrected redundant_corrected "
@@ -34,7 +35,7 @@ def test_all_names_what_is_there_and_no_more():
     parts = [cls.__name__ for shelf in fl.catalogue().values() for cls in shelf.values()
              if cls.__module__.startswith("fedlab_widgets.")]
     # Recipes and slots are folders and functions of one name; the function is what counts.
-    there = {*there, *fl._LATER, *fl._METHODS, *parts, *PUBLIC_NAMES.values()} - {"import_module"}
+    there = {*there, *fl._LATER, *fl._METHODS, *parts} - {"import_module"}
     assert there == {n for n in fl.__all__ if not isinstance(getattr(fl, n), types.ModuleType)}
     assert set(PROMISED) <= set(fl.__all__)
 
@@ -60,7 +61,7 @@ def test_the_recipes():
         assert fl.recipe(name).name == name
     dp = fl.recipe("dp-fedavg")
     assert dp.privatise.epsilon <= 10 and dp.privatise.noise_multiplier is None
-    assert dp.schedule.sampler.name == "poisson" and dp.partition.clients >= 1000
+    assert dp.schedule.sampler.name == "poisson_sampler" and dp.partition.clients >= 1000
 
 
 def test_the_default_experiment():
@@ -77,9 +78,9 @@ def test_fields_that_checks_use():
     solved = dp.changed(**{"privatise.epsilon": 8.0})
     assert solved.privatise.epsilon == 8.0 and solved.privatise.noise_multiplier is None
     e = fl.Experiment().changed(**{"partition.clients": 20, "schedule.clients": (1, 2), "local.lr": 0.05,
-                                   "rounds": 100_000, "attack": fl.SignFlip(liars=0.1)})
-    assert e.schedule.clients == (1, 2) and e.attack.liars == 0.1 and e.rounds == 100_000
-    assert e.changed(**{"attack.liars": (3, 4)}).attack.liars == (3, 4)
+                                   "rounds": 100_000, "attack": fl.SignFlip(malicious=0.1)})
+    assert e.schedule.clients == (1, 2) and e.attack.malicious == 0.1 and e.rounds == 100_000
+    assert e.changed(**{"attack.malicious": (3, 4)}).attack.malicious == (3, 4)
 
 
 def test_a_run_gives_what_is_promised(tmp_path):

@@ -7,7 +7,6 @@ import statistics
 import time
 import warnings
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import replace
 from functools import partial
 from itertools import islice, pairwise
 from pathlib import Path
@@ -20,8 +19,8 @@ from torch import Tensor, nn
 
 import fedlab_widgets as fl
 
-from ..compat.revisions import Change
 from ..core.events import Failed, RoundEnded, Started
+from ..core.random import noise
 from ..core.text import size as in_bytes
 from ..core.threads import full_precision, one_thread
 from ..core.types import never
@@ -107,10 +106,8 @@ def experiments() -> dict[str, fl.Experiment]:
 def agreement(experiment: fl.Experiment, device: torch.device) -> Row:
     changes = []
     for place in ("cpu", str(device)):
-        with one_thread(), full_precision(device):
+        with one_thread(), full_precision(device), noise.portable():
             plan, executor = ready(experiment, None, place)
-            portable = Change.GPU_NOISE.previous_revision   # whose noise is the same on every device
-            plan = replace(plan, world=replace(plan.world, revision=portable))
             state = begin(plan)
             start = state.model.clone()
             for _ in range(experiment.rounds):

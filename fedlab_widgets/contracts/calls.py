@@ -12,7 +12,7 @@ from torch import Tensor
 
 from ..core.random import seeds
 from ..core.ranking import places
-from ..core.types import Block, Cohort, Combined, Kind, Memory, Seen, Space, State, never
+from ..core.types import AggregationResult, Block, Cohort, Kind, PartState, RunState, Seen, UpdateLayout, never
 from ..engine.build_world import build
 from ..engine.communication.row_blocks import blocks
 from ..engine.metrics.evaluation import measure
@@ -51,7 +51,7 @@ class Setting:
         self.part, self.case, self.plan = case.part, case, case.plan(device, precision=dtype)
 
     @cached_property
-    def state(self) -> State:
+    def state(self) -> RunState:
         """That of the case, with everything where a run on this device keeps it, and as it does."""
         state, blank = self.case.state, begin(self.plan)
         memory = {}
@@ -59,7 +59,7 @@ class Setting:
             own, shared = blank.memory[place].own, blank.memory[place].shared
             for name, table in kept.own.items():
                 own[name].scatter(table.ids, table.touched.to(own[name].fill))
-            memory[place] = Memory(own, {name: t.to(shared[name]) if name in shared else
+            memory[place] = PartState(own, {name: t.to(shared[name]) if name in shared else
                                          moved(t, self.world.dtype, self.world.device)
                                          for name, t in kept.shared.items()})
         return replace(moved(replace(state, memory={}), self.world.dtype, self.world.device), memory=memory)
@@ -210,12 +210,9 @@ def _local(s):
 
 def _personalise(s):
     mine = s.state.memory["personalise"].of(s.ids)
-    each = {"start": s.weights(), "end": s.weights() * 1.1, "cohort": s.cohort(), "mine": mine,
-            "keys": s.keys("personal")}
+    each = {"start": s.weights(), "cohort": s.cohort(), "mine": mine, "keys": s.keys("personal")}
     common = {"world": s.world, "local": s.plan.experiment.local}
-    return [Call("learn", lambda e, c: s.part.learn(c["world"], c["local"], e["start"], e["end"], e["cohort"],
-                                                    e["mine"], e["keys"], never), each, common),
-            Call("models", lambda e, c: s.part.models(c["world"], c["local"], e["start"], e["cohort"], e["mine"],
+    return [Call("models", lambda e, c: s.part.models(c["world"], c["local"], e["start"], e["cohort"], e["mine"],
                                                       e["keys"]), each, common)]
 
 
@@ -238,10 +235,10 @@ def _correct(s):
     return [affine if is_affine(s.part) else step, finish, settle, fold]
 
 
-def spaces(s: Setting) -> list[Space]:
+def spaces(s: Setting) -> list[UpdateLayout]:
     """Rows to encode: as this run sends them, two blocks, a single column."""
     kind = min(s.part.takes & {Kind.VALUES} or s.part.takes)
-    return [s.plan.space, *(Space(tuple(Block(name, width, kind) for name, width in blocks))
+    return [s.plan.space, *(UpdateLayout(tuple(Block(name, width, kind) for name, width in blocks))
                             for blocks in ([("update", 40), ("control", 3)], [("update", 1)]))]
 
 
@@ -275,15 +272,11 @@ def _attack(s):
 
 
 def _privatise(s):
-    each = {"rows": 3 * s.rows(9), "keys": s.keys("local noise")}
+    each = {"rows": 3 * s.rows(9)}
     key = s.world.keys("privacy noise", 1, 0)
-    common = {"mine": s.state.memory["privatise"], "total": s.rows(9, 1)[0], "counted": s.rows(1, 1)[0, 0]}
-    return [Call("client", lambda e, c: s.part.client(e["rows"], e["keys"], s.plan.ledger), each),
-            Call("bound", lambda e, c: s.part.bound(e["rows"], c["mine"]), each, common),
-            Call("count", lambda e, c: s.part.count(e["rows"], c["mine"]), each, common),
+    common = {"mine": s.state.memory["privatise"], "total": s.rows(9, 1)[0]}
+    return [Call("bound", lambda e, c: s.part.bound(e["rows"], c["mine"]), each, common),
             Call("noise", lambda e, c: s.part.noise(c["total"], s.plan.ledger, 1.0, key, c["mine"]), {}, common,
-                 "value"),
-            Call("learn", lambda e, c: s.part.learn(c["counted"], s.plan.ledger, key, c["mine"]), {}, common,
                  "value")]
 
 
@@ -307,9 +300,9 @@ def combined(part, s: Setting, rows: Tensor, weights: Tensor, expected: float, i
     cohort = Cohort(1, ids, torch.ones_like(ids), torch.ones(len(ids), dtype=torch.float64), torch.zeros_like(ids),
                     len(ids), 1.0)
     world = replace(s.world, shards=replace(s.world.shards, train=torch.ones(20, dtype=torch.int64)))
-    mine = part.init(world, Space((Block("update", rows.shape[1]),))).of(ids)
+    mine = part.init(world, UpdateLayout((Block("update", rows.shape[1]),))).of(ids)
     made = part.combine(world, total, weights, expected, cohort, mine)[0]
-    return made.value if isinstance(made, Combined) else made
+    return made.value if isinstance(made, AggregationResult) else made
 
 
 def _of_models(s):

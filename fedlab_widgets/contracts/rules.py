@@ -14,7 +14,7 @@ import torch
 from torch import Tensor, nn
 
 from ..core.spec.part import Part
-from ..core.types import Memory, Table
+from ..core.types import ClientTable, PartState
 from ..core.user_code.client_state import SERVER_STATE, BytesTable, decode
 from ..parts.task.benchmarks.downloadable import NotDownloaded
 
@@ -103,7 +103,7 @@ def leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
         yield path, torch.as_tensor(value)
     elif isinstance(value, BytesTable):
         yield from leaves({"ids": value.ids, "rows": [decode(row, CPU) for row in value.touched]}, path)
-    elif isinstance(value, Table):
+    elif isinstance(value, ClientTable):
         yield from leaves({"ids": value.ids, "rows": value.touched, "fill": value.fill}, path)
     elif isinstance(value, nn.Module):
         yield from leaves(dict(value.named_parameters()) | dict(value.named_buffers()), path)
@@ -160,8 +160,8 @@ def pick(value: Any, index: Tensor) -> Any:
     """The clients at these positions of a value that has a row per client; what is common stays."""
     if isinstance(value, Tensor):
         return value[index.to(value.device)]
-    if isinstance(value, Memory):
-        return Memory(pick(value.own, index), value.shared)
+    if isinstance(value, PartState):
+        return PartState(pick(value.own, index), value.shared)
     return _through(value, lambda inner: pick(inner, index))
 
 
@@ -169,8 +169,8 @@ def moved(value: Any, dtype: torch.dtype, device: torch.device) -> Any:
     """The same value in another precision or place; whole numbers stay whole, and keys and ids stay on the CPU."""
     if isinstance(value, Tensor):
         return value.to(device, dtype) if value.is_floating_point() else value
-    if isinstance(value, Table):
-        table = Table(len(value.place), moved(value.fill, dtype, device))
+    if isinstance(value, ClientTable):
+        table = ClientTable(len(value.place), moved(value.fill, dtype, device))
         if len(value.ids):
             table.scatter(value.ids, moved(value.touched, dtype, device))
         return table

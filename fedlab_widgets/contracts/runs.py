@@ -12,7 +12,7 @@ from safetensors.torch import load, save
 from ..core.errors import BadInput
 from ..core.events import Event, RoundEnded, Stopped, Warned
 from ..core.messages import CODEC_STATE, MODEL, SHARED_STATE, UPDATE, nbytes
-from ..core.types import State, never
+from ..core.types import RunState, never
 from ..core.user_code.user_objects import implements
 from ..engine.backends import backend_for
 from ..engine.client_side import train_chunk
@@ -23,7 +23,7 @@ from ..engine.loop import rounds
 from ..engine.plan import Plan, begin
 from ..engine.round import select
 from ..parts.partition import IID
-from ..parts.schedule import Lockstep
+from ..parts.schedule import Synchronous
 from ..runs.store.run_folder import flatten, unflatten
 from . import toy
 from .rules import Skip, contract, difference, need
@@ -34,7 +34,7 @@ TRAINING = ("task", "net", "distribute", "fairness", "local", "personalise", "co
 A_ROUND = 1e-12   # what two ways of summing may differ by, a round
 
 
-def whole(plan: Plan, executor=None, state: State | None = None) -> tuple[list[Event], list[State | None]]:
+def whole(plan: Plan, executor=None, state: RunState | None = None) -> tuple[list[Event], list[RunState | None]]:
     """All events of a run, each with the state beside it."""
     executor = (executor or Stacked()).settled(plan.world)
     with one_thread():
@@ -43,7 +43,7 @@ def whole(plan: Plan, executor=None, state: State | None = None) -> tuple[list[E
 
 
 @lru_cache(maxsize=1)
-def undisturbed(experiment: Experiment) -> tuple[list[Event], State]:
+def undisturbed(experiment: Experiment) -> tuple[list[Event], RunState]:
     """All events and the last state, for the two contracts that begin with the same run."""
     events, states = whole(plan_of(experiment))
     return events, states[-1]
@@ -134,8 +134,7 @@ def bytes_(case):
     packed = [len(wire.packed(e.encode, s.payload, space, i)) for s in sent for i in range(len(s.payload.bytes))]
     said = next(event for event in run(plan, 1)[1] if event["event"] == RoundEnded.__name__)
     up, down = (Counter(said["bytes_by_kind"][direction]) for direction in ("up", "down"))
-    links = e.aggregate.links(plan.world, cohort.round, cohort.ids)
-    due = sum(packed) if links is None else sum(n * k for n, k in zip(packed, links.tolist(), strict=True))
+    due = sum(packed)
     # A part that gives a standard message its own size is held to its forecast below instead.
     resized = {kind for kind, message in plan.pipeline.messages.items() if message.expected is not None}
     if implements(e.distribute, "price"):   # its forecast only repeats that price
@@ -146,7 +145,7 @@ def bytes_(case):
     model = (0 if e.distribute.takes_rows or not e.distribute.certain else wire.native_price(block)
              if block.kind in wire.NATIVE else plan.world.sent.width * plan.world.dtype.itemsize)
     least = {MODEL: cohort.invited * model, CODEC_STATE: cohort.invited * nbytes(state.memory["encode"].sent),
-             SHARED_STATE: e.local.listening(plan.world, cohort) * nbytes(state.memory["local"].sent)}
+             SHARED_STATE: cohort.invited * nbytes(state.memory["local"].sent)}
     for kind, size in least.items():
         need(down[kind] >= size or kind in resized and expected_bytes(plan, state)[1],
              f"the round reports {down[kind]} bytes of {kind}, but {size} are needed")
@@ -188,7 +187,7 @@ def _small(case: Case) -> dict[str, dict]:
     part, found = case.part, {}
     if part.slot != "schedule":
         sampler = {"sampler": part} if part.slot == "sampler" else {}
-        found["empty rounds"] = {"schedule": Lockstep(dropout=0.95, **sampler)}
+        found["empty rounds"] = {"schedule": Synchronous(dropout=0.95, **sampler)}
     if part.slot != "partition":
         found["one client"] = {"partition": IID(clients=1)}
     elif "clients" in type(part).model_fields:

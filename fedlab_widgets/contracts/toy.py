@@ -16,7 +16,7 @@ from ..core.errors import BadInput
 from ..core.spec.part import Part, lookup, slot
 from ..core.spec.secrecy import with_seeded_noise
 from ..core.threads import one_thread
-from ..core.types import State
+from ..core.types import RunState
 from ..engine.build_world import world_of
 from ..engine.driver import Driver
 from ..engine.execution.executors import Executor, Stacked
@@ -27,7 +27,7 @@ from ..parts.evaluate import Accuracy
 from ..parts.local import SGD
 from ..parts.net import Logistic
 from ..parts.partition import IID
-from ..parts.schedule import Lockstep
+from ..parts.schedule import Synchronous
 from ..parts.task import Arrays, from_arrays
 from ..parts.task.base import Task
 
@@ -119,7 +119,7 @@ PLACES: dict[str, tuple[str, Callable[[Any], dict]]] = {
     "partition": ("partition", lambda p: {"partition": p, "task": images()}),   # some turn them
     "topology": ("aggregate.topology", lambda p: {"aggregate": Gossip(topology=p)}),
     "oracle": ("local.oracle", _oracle),
-    "sampler": ("schedule.sampler", lambda p: {"schedule": Lockstep(sampler=p)}),
+    "sampler": ("schedule.sampler", lambda p: {"schedule": Synchronous(sampler=p)}),
     "schedule": ("schedule", lambda p: {"schedule": p}),
     "distribute": ("distribute", lambda p: {"distribute": p}),
     "fairness": ("fairness.0", lambda p: {"fairness": p}),
@@ -139,7 +139,7 @@ PLACES: dict[str, tuple[str, Callable[[Any], dict]]] = {
 
 
 def _rest() -> dict:
-    return {"task": table(), "net": Logistic(), "partition": IID(clients=CLIENTS), "schedule": Lockstep(),
+    return {"task": table(), "net": Logistic(), "partition": IID(clients=CLIENTS), "schedule": Synchronous(),
             "local": SGD(steps=3, batch=8), "aggregate": Mean(weights="uniform"),
             "evaluate": Evaluation(readings=(Accuracy(),), clients=CLIENTS)}
 
@@ -164,7 +164,7 @@ class Case:
         return plan_of(self.experiment(**changes), device)
 
     @cached_property
-    def state(self) -> State:
+    def state(self) -> RunState:
         """The state after two rounds, in float32: memories and personal rows have something in them."""
         return warm(self.experiment())
 
@@ -178,12 +178,13 @@ def plan_of(experiment: Experiment, device: str = "cpu") -> Plan:
 
 
 @lru_cache(maxsize=8)
-def warm(experiment: Experiment) -> State:
+def warm(experiment: Experiment) -> RunState:
     """The state after two rounds. Kept, because each contract that is asked for by name makes a case of its own."""
     return run(plan_of(experiment), WARM)[0]
 
 
-def run(plan: Plan, rounds: int, state: State | None = None, executor: Executor | None = None) -> tuple[State, list]:
+def run(plan: Plan, rounds: int, state: RunState | None = None, executor: Executor | None = None) -> tuple[RunState,
+                                                                                                           list]:
     """The state after some rounds of the real engine, and what it said."""
     state, said = state or begin(plan), list[dict]()
     for after, events in each_round(plan, rounds, state, executor):
@@ -191,8 +192,8 @@ def run(plan: Plan, rounds: int, state: State | None = None, executor: Executor 
     return state, said
 
 
-def each_round(plan: Plan, rounds: int, state: State | None = None,
-               executor: Executor | None = None) -> Iterator[tuple[State, list]]:
+def each_round(plan: Plan, rounds: int, state: RunState | None = None,
+               executor: Executor | None = None) -> Iterator[tuple[RunState, list]]:
     """The state after each of some rounds, on one thread, and the events of that round."""
     driver = Driver(plan, state or begin(plan), (executor or Stacked()).settled(plan.world))
     for _ in range(rounds):

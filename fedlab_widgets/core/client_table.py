@@ -48,7 +48,7 @@ class SpillFile:
                                  "disk") from None
 
 
-class Table:
+class ClientTable:
     """Per-client state of shape [N, D] that stores only the rows that were written. All others read as `fill` [D].
 
     Rows are updated in place once per round, after they were last read, so a round does not cost O(N). Memory use is
@@ -62,7 +62,7 @@ class Table:
         fill: The initial state of every client, shape [D].
 
     Example:
-        >>> table = Table(clients=1_000_000, fill=torch.zeros(2))
+        >>> table = ClientTable(clients=1_000_000, fill=torch.zeros(2))
         >>> table.scatter(torch.tensor([7]), torch.ones(1, 2))
         >>> table.gather(torch.tensor([7, 8])).tolist(), len(table.touched)
         ([[1.0, 1.0], [0.0, 0.0]], 1)
@@ -106,9 +106,9 @@ class Table:
         """All rows written so far, in the order of `ids`. This may be a view: do not keep it."""
         return self.stored()[:]
 
-    def blank(self) -> Table:
+    def blank(self) -> ClientTable:
         """A table like this one before anything was written."""
-        return Table(len(self.place), self.fill)
+        return ClientTable(len(self.place), self.fill)
 
     def stored(self) -> LazyTensor:
         """`touched` for a checkpoint, which reads a few rows at a time."""
@@ -117,7 +117,7 @@ class Table:
 
         return LazyTensor((len(self.ids), *self.fill.shape), self.fill.dtype, read)
 
-    def restored(self, ids: Tensor, rows: Stored) -> Table:
+    def restored(self, ids: Tensor, rows: Stored) -> ClientTable:
         """A new table with the contents of a checkpoint."""
         table = self.blank()
         for span in spans(rows):

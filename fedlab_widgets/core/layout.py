@@ -50,7 +50,7 @@ class Buffer(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Columns:
+class Coordinates:
     """A set of coordinates of the flat model, as ascending, disjoint ranges. It never includes padding."""
 
     ranges: tuple[tuple[int, int], ...]
@@ -117,19 +117,19 @@ class Layout:
                    Names(name for name, layer in net.named_modules() if isinstance(layer, NORM_LAYERS)), server)
 
     @property
-    def real(self) -> Columns:
+    def real(self) -> Coordinates:
         return self.columns(("*",))
 
-    def columns(self, patterns: tuple[str, ...], outside: bool = False) -> Columns:
+    def columns(self, patterns: tuple[str, ...], outside: bool = False) -> Coordinates:
         """The columns of the tensors whose names match (`"4.*"`, `"head*"`, `"*"`), or of all the others."""
         return self._matching(zip(self.names, self.shapes, self.offsets, strict=True), patterns, outside)
 
-    def buffer_columns(self, patterns: tuple[str, ...], outside: bool = False) -> Columns:
+    def buffer_columns(self, patterns: tuple[str, ...], outside: bool = False) -> Coordinates:
         """Like `columns`, for the buffers that clients change."""
         return self._matching((b for b in self.buffers if b.name not in self.server_buffers), patterns, outside)
 
     def _matching(self, tensors: Iterable[tuple[str, torch.Size, int]], patterns: tuple[str, ...],
-                  outside: bool) -> Columns:
+                  outside: bool) -> Coordinates:
         ranges: list[tuple[int, int]] = []
         for name, shape, at in tensors:
             if any(self._matches(name, pattern) for pattern in patterns) == outside:
@@ -138,14 +138,14 @@ class Layout:
                 ranges[-1] = (ranges[-1][0], at + shape.numel())
             else:
                 ranges.append((at, at + shape.numel()))
-        return Columns(tuple(ranges), self.total)
+        return Coordinates(tuple(ranges), self.total)
 
     def _matches(self, name: str, pattern: str) -> bool:
         if pattern == NORM:
             return name.rpartition(".")[0] in self.norms
         return name in self.head if pattern == HEAD else fnmatch.fnmatchcase(name, pattern)
 
-    def shapes_in(self, columns: Columns) -> tuple[tuple[int, ...], ...]:
+    def shapes_in(self, columns: Coordinates) -> tuple[tuple[int, ...], ...]:
         """The shapes of the tensors that lie in some columns, in their order."""
         return tuple(tuple(shape) for shape, at in zip(self.shapes, self.offsets, strict=True)
                      if any(a <= at < b for a, b in columns.ranges))

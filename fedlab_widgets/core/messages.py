@@ -18,7 +18,7 @@ from .errors import BadInput
 
 if TYPE_CHECKING:
     from ..engine.plan import Plan
-    from .types import Cohort, State
+    from .types import Cohort, RunState
 
 Direction = Literal["up", "down"]
 Integers = Tensor | np.ndarray | Sequence[int]
@@ -43,7 +43,7 @@ class RunInfo:
     """What a traffic forecast may use: the plan, the initial state and the expected number of clients in a round."""
 
     plan: Plan
-    state: State
+    state: RunState
     invited: float        # clients that download the model
     participants: float   # clients that report
     update_bytes: float   # of one encoded update
@@ -80,7 +80,7 @@ class Message:
     protection: frozenset[Protection] = frozenset()
     peer: bool = False
     public: bool = False
-    declared_by: str = ""   # such as "fairness = qffl"; filled in when the messages are collected
+    declared_by: str = ""   # such as "fairness = QFFL"; filled in when the messages are collected
     overlap: float = 0.0
 
     def __post_init__(self) -> None:

@@ -7,16 +7,16 @@ import math
 import torch
 from torch import Tensor
 
-from .layout import Columns, Layout
+from .layout import Coordinates, Layout
 from .types import Block, Kind
 
 
-def ballot(layout: Layout, columns: Columns) -> Block:
+def ballot(layout: Layout, columns: Coordinates) -> Block:
     """The block of one order per tensor, as clients send it and as the server sends it back."""
     return Block("update", columns.width, Kind.RANKS, layout.shapes_in(columns))
 
 
-def names(layout: Layout, columns: Columns) -> tuple[str, ...]:
+def names(layout: Layout, columns: Coordinates) -> tuple[str, ...]:
     """The names of the tensors that lie in some columns, in their order."""
     return tuple(name for name, at in zip(layout.names, layout.offsets, strict=True)
                  if any(a <= at < b for a, b in columns.ranges))

@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import torch
 from torch import Tensor
 
-from .client_table import Table, held_bytes
+from .client_table import ClientTable, held_bytes
 from .errors import BadInput
 from .events import Warned
 from .messages import Direction, TransferLog
 from .stages import Point, Stage
-from .types import Cohort, Interrupted, Memory, State, Stop, Trained, never
+from .types import Cohort, Interrupted, PartState, RunState, Stop, TrainResult, never
 from .user_code.user_errors import located
 from .user_code.user_objects import is_custom_class
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from .world import World
 
 Question = Callable[["World", Tensor, Tensor], Tensor]   # (world, weights [C, P], ids [C]) -> answers [C, ...]
-Work = Callable[["Plan", State, Stop, Cohort], Any]
+Work = Callable[["Plan", RunState, Stop, Cohort], Any]
 
 
 class Write(NamedTuple):
@@ -50,17 +50,17 @@ class Round:
     """
 
     plan: Plan
-    state: State
+    state: RunState
     cohort: Cohort
-    on_clients: Callable[[Work, State, Cohort], Iterator[Any]] | None = None   # runs work on each chunk of a cohort
+    on_clients: Callable[[Work, RunState, Cohort], Iterator[Any]] | None = None   # runs work on each chunk of a cohort
     chunk: int = 1                                            # clients that may be computed at once
     start: Tensor | None = None                               # on clients: the weights before training
-    trained: Trained | None = None                            # and its result
+    trained: TrainResult | None = None                            # and its result
     stop: Stop = never
     remote: Remote | None = None                              # real sites, which run no `Work` or `Question`
     writes: list[Write] = field(default_factory=list)
     sent: dict[str, list[Tensor]] = field(default_factory=dict)   # side messages of clients, by kind and chunk
-    outputs: list[Any] = field(default_factory=list)              # `Trained.outputs` of all clients
+    outputs: list[Any] = field(default_factory=list)              # `TrainResult.outputs` of all clients
     buffers: list[Tensor] = field(default_factory=list)           # and their buffers [Q] after training
     scratch: dict[tuple[str, str], dict[str, Any]] = field(default_factory=dict)
     metrics: dict[str, float | None] = field(default_factory=dict)
@@ -70,7 +70,7 @@ class Round:
     aggregated: Aggregated | None = None
     # The weights that stay with clients, as (ids, weights) chunk by chunk: joined, they would be in memory twice.
     kept: list[tuple[Tensor, Tensor]] = field(default_factory=list)
-    _waiting: dict[tuple[str, str, bool], Table] = field(default_factory=dict)
+    _waiting: dict[tuple[str, str, bool], ClientTable] = field(default_factory=dict)
     _weights: tuple[Cohort, Tensor] | None = None
 
     @cached_property
@@ -105,7 +105,7 @@ class Round:
 
     def ask(self, question: Question) -> Tensor:
         """The cohort's answers [C, ...] to a question about the weights that its clients will start from."""
-        def answer(plan: Plan, state: State, stop: Stop, chunk: Cohort) -> Tensor:
+        def answer(plan: Plan, state: RunState, stop: Stop, chunk: Cohort) -> Tensor:
             if stop():
                 raise Interrupted
             parts = (*plan.experiment.fairness, *(stage.part for stage in plan.pipeline.stages[Point.COHORT]))
@@ -115,14 +115,14 @@ class Round:
         assert self.on_clients is not None
         return torch.cat([*self.on_clients(answer, self.state, self.cohort)])
 
-    def update(self, place: str, memory: Memory, stage_ids: Tensor | None = None) -> None:
+    def update(self, place: str, memory: PartState, stage_ids: Tensor | None = None) -> None:
         """Take over shared values and client rows: a hook's for the whole cohort, or a stage's for `stage_ids`."""
         ids = self.cohort.ids if stage_ids is None else stage_ids
         self.writes += [Write(place, name, ids, rows, stage_ids is not None) for name, rows in memory.own.items()]
         if memory.shared:
-            self.set_memory(place, self.state.memory[place] | Memory(shared=memory.shared))
+            self.set_memory(place, self.state.memory[place] | PartState(shared=memory.shared))
 
-    def set_memory(self, place: str, memory: Memory) -> None:
+    def set_memory(self, place: str, memory: PartState) -> None:
         if memory.own or memory.shared or self.state.memory[place].shared:   # most slots have no state
             self.state = replace(self.state, memory=self.state.memory | {place: memory})
 
@@ -139,7 +139,7 @@ class Round:
     def commit(self) -> None:
         """Write the pending rows. Those of stages come last: a hook returns even the rows that it did not change."""
         for place, name, ids, rows, _ in sorted(self.writes, key=lambda write: write.by_stage):
-            self.state.memory[place].own[name].scatter(ids, rows.gather(ids) if isinstance(rows, Table) else rows)
+            self.state.memory[place].own[name].scatter(ids, rows.gather(ids) if isinstance(rows, ClientTable) else rows)
         self.writes, self._waiting = [], {}
 
 
@@ -154,17 +154,17 @@ class StateView:
         self._ctx, self._round, self._stage = ctx, ctx._round, ctx._stage
 
     @property
-    def memory(self) -> Memory:
+    def memory(self) -> PartState:
         """The whole state, as `init` made it: with tables for all clients."""
-        memory, prefix = self._round.state.memory.get(self._stage.place, Memory()), self._stage.prefix
+        memory, prefix = self._round.state.memory.get(self._stage.place, PartState()), self._stage.prefix
         return memory.under(prefix[:-1]) if prefix else memory
 
-    def update(self, memory: Memory) -> None:
+    def update(self, memory: PartState) -> None:
         """Write several entries, such as those that a hook returned."""
         prefix, ids = self._stage.prefix, None if self._stage.calls_hook else self._ctx.cohort.ids
         self._round.update(self._stage.place, memory.prefixed(prefix[:-1]) if prefix else memory, ids)
 
-    def replace(self, memory: Memory) -> None:
+    def replace(self, memory: PartState) -> None:
         """Replace the part's whole state, as `memory` returns it."""
         if prefix := self._stage.prefix:
             memory = self._round.state.memory[self._stage.place] | memory.prefixed(prefix[:-1])
@@ -189,7 +189,7 @@ class StateView:
         if list(value.shape) != shape:
             raise BadInput(f"{_name(self._stage)} writes shape {list(value.shape)} to the state {name!r}, which needs "
                            f"{shape}")
-        self.update(Memory(shared={name: value}) if shared else Memory({name: value}))
+        self.update(PartState(shared={name: value}) if shared else PartState({name: value}))
 
     @property
     def _shared(self) -> dict[str, Tensor]:
@@ -228,7 +228,7 @@ class RoundContext:
         return self._round.scratch.setdefault((self._stage.place, self._stage.prefix), {})
 
     @property
-    def run_state(self) -> State:
+    def run_state(self) -> RunState:
         """The state of the whole run, to read `model` from or to pass to hooks."""
         return self._round.state
 
@@ -240,7 +240,7 @@ class RoundContext:
         return self._round.start
 
     @property
-    def trained(self) -> Trained:
+    def trained(self) -> TrainResult:
         """The result of local training, with the weights `end` [C, P] and the mean `loss` [C]."""
         self._require(self._round.trained is not None, "trained", "at Point.UPDATE and Point.SEND")
         assert self._round.trained is not None

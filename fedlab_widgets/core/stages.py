@@ -14,7 +14,7 @@ from torch import Tensor
 from .errors import BadInput
 from .messages import Message
 from .spec.part import Part
-from .types import Memory, Payload
+from .types import PartState, Payload
 
 if TYPE_CHECKING:
     from ..engine.plan import Plan
@@ -62,7 +62,7 @@ class Point(IntEnum):
         return self in (Point.START, Point.UPDATE, Point.SEND)
 
 
-class Order(IntEnum):
+class StageOrder(IntEnum):
     """The position of a stage within its point. Ties follow the order of the experiment's fields."""
 
     FIRST = auto()
@@ -93,16 +93,16 @@ class Stage:
 
     point: Point
     function: Callable[[Any, RoundContext], Any]
-    order: Order = Order.DEFAULT
-    init: Callable[[Plan], Memory] | None = None
+    order: StageOrder = StageOrder.DEFAULT
+    init: Callable[[Plan], PartState] | None = None
     reads: tuple[str, ...] | None = None
     dp_safe: bool = False
     # Filled in when the stages are collected: the contributing part, and where its state is stored.
     part: Part | None = None
     place: str = ""
     prefix: str = ""
-    # Whether it calls a hook of earlier releases. It then runs as the hook did: last among its equals, in the random
-    # stream of the code around it, and with client state that other stages may overwrite.
+    # Whether it is a part's `_hook_stage`. That runs last among its equals, in the random stream of the code around
+    # it, and with client state that other stages may overwrite.
     calls_hook: bool = False
 
     def __post_init__(self) -> None:
@@ -128,12 +128,16 @@ class RoundPart(Part):
         """The messages that this part adds to the standard ones, or refines."""
         return ()
 
+    def _hook_stage(self) -> Stage | None:
+        """The stage that calls its optional hooks. It is not among `stages`, so that no subclass can lose it."""
+        return None
+
 
 class ModelState(NamedTuple):
     """Flat weights, with the state of the optimiser that goes with them."""
 
     weights: Tensor
-    state: Memory
+    state: PartState
 
 
 @dataclass(frozen=True)

@@ -200,8 +200,8 @@ def full_precision(device: torch.device | None = None) -> Iterator[None]:
 
 
 @contextmanager
-def deterministic_kernels(warn_only: bool = False) -> Iterator[None]:
-    """Make torch choose deterministic kernels. An operator without one raises, or with `warn_only` warns."""
+def deterministic_kernels() -> Iterator[None]:
+    """Make torch choose deterministic kernels. An operator without one raises."""
     with process_wide("determinism") as undo:
         enabled = torch.are_deterministic_algorithms_enabled()
         undo.callback(torch.use_deterministic_algorithms, enabled,
@@ -213,10 +213,8 @@ def deterministic_kernels(warn_only: bool = False) -> Iterator[None]:
             undo.callback(os.environ.pop, "CUBLAS_WORKSPACE_CONFIG", None)
         if not enabled:
             _MEMORY.fill_uninitialized_memory = False   # every number is written before it is read
-        if not (enabled and warn_only):   # a stricter setting stays
-            torch.use_deterministic_algorithms(True, warn_only=warn_only)
-        if not warn_only:
-            torch.backends.cudnn.benchmark = False   # it chooses kernels by timing them
+        torch.use_deterministic_algorithms(True)
+        torch.backends.cudnn.benchmark = False   # it chooses kernels by timing them
         yield
 
 

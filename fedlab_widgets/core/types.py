@@ -13,8 +13,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from ..compat.revisions import REVISION
-from .client_table import Table
+from .client_table import ClientTable
 
 
 class Kind(StrEnum):
@@ -52,7 +51,7 @@ class Block:
 
 
 @dataclass(frozen=True)
-class Space:
+class UpdateLayout:
     """The layout of an update [..., D] as named blocks: what is transmitted, attacked, clipped, noised and aggregated.
     """
 
@@ -144,7 +143,7 @@ class Beside:
 
 
 @dataclass(frozen=True)
-class Memory:
+class PartState:
     """The state that a part keeps between rounds.
 
     Attributes:
@@ -157,7 +156,7 @@ class Memory:
     own: dict[str, Any] = field(default_factory=dict)   # name -> Table, or Tensor
     shared: dict[str, Tensor] = field(default_factory=dict)
 
-    def of(self, ids: Tensor) -> Memory:
+    def of(self, ids: Tensor) -> PartState:
         return replace(self, own={name: table.gather(ids) for name, table in self.own.items()})
 
     @property
@@ -165,45 +164,43 @@ class Memory:
         """The entries of `shared` that clients download: all whose name does not start with "server"."""
         return {name: t for name, t in self.shared.items() if not name.rpartition(".")[2].startswith("server")}
 
-    def at_clients(self, ids: Tensor) -> Memory:
+    def at_clients(self, ids: Tensor) -> PartState:
         """The state as the clients `ids` see it: their own entries and `sent`."""
         return replace(self.of(ids), shared=self.sent)
 
-    def under(self, prefix: str) -> Memory:
+    def under(self, prefix: str) -> PartState:
         """The entries whose names start with `prefix.`, with the prefix removed."""
         cut = len(prefix) + 1
         pick = lambda d: {k[cut:]: v for k, v in d.items() if k.startswith(prefix + ".")}  # noqa: E731
-        return Memory(pick(self.own), pick(self.shared))
+        return PartState(pick(self.own), pick(self.shared))
 
-    def prefixed(self, prefix: str) -> Memory:
-        return Memory({f"{prefix}.{k}": v for k, v in self.own.items()},
+    def prefixed(self, prefix: str) -> PartState:
+        return PartState({f"{prefix}.{k}": v for k, v in self.own.items()},
                       {f"{prefix}.{k}": v for k, v in self.shared.items()})
 
-    def __or__(self, other: Memory) -> Memory:
-        return Memory(self.own | other.own, self.shared | other.shared)
+    def __or__(self, other: PartState) -> PartState:
+        return PartState(self.own | other.own, self.shared | other.shared)
 
 
 @dataclass(frozen=True)
-class Reply:
+class ServerReply:
     """The server's reply before clients train.
 
     Attributes:
         told: The message to each client, shape [C, T].
         factor: A factor [C] on each client's aggregation weight.
         memory: The state to keep.
-        damping: Only for parts that use the legacy hooks; see `compat.legacy`.
         warning: Why the mitigation cannot act in full, or "". The run shows it once, and a sweep marks the row.
     """
 
     told: Tensor
     factor: Tensor | float = 1.0
-    memory: Memory = field(default_factory=Memory)
-    damping: Tensor | float = 0.0
+    memory: PartState = field(default_factory=PartState)
     warning: str = ""
 
 
 @dataclass(frozen=True)
-class Combined:
+class AggregationResult:
     """The result of an aggregator that also answers clients individually.
 
     Attributes:
@@ -276,19 +273,19 @@ def _six(value: Any) -> Any:
 
 
 @dataclass(frozen=True)
-class State:
+class RunState:
     """The complete state of a run. A checkpoint stores exactly this."""
 
     model: Tensor                                        # [P]
-    own: Table | None = None                             # [N, kept columns]: personal layers
-    memory: dict[str, Memory] = field(default_factory=dict)
+    own: ClientTable | None = None                             # [N, kept columns]: personal layers
+    memory: dict[str, PartState] = field(default_factory=dict)
     round: int = 0
     time: float = 0.0
     trips: int = 0
 
 
 @dataclass(frozen=True)
-class Trained:
+class TrainResult:
     """The result of local training.
 
     Attributes:
@@ -337,7 +334,6 @@ class Tables:
     gap_source: str = ""                     # the samples on which groups are compared: a `GapSource`
     group_counts: Tensor | None = None       # of those samples [groups, labels, predictions]; None for `counts.sum(0)`
     group_sizes: list[int] | None = None     # their number in each group, if there is `by_group`
-    revision: int = REVISION
     client_tests: dict[str, list] | None = None   # as in `Evaluated`, if the clients have reported them
 
 

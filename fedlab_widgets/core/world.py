@@ -14,7 +14,6 @@ from weakref import WeakKeyDictionary
 import torch
 from torch import Tensor, nn
 
-from ..compat.revisions import REVISION, Change
 from . import mixed_precision, plain_path
 from .data.client_data import Data, Shards
 from .data.lazy_inputs import LazyInputs
@@ -22,7 +21,7 @@ from .fast.batched_mlp import Stack
 from .fast.conv_net import ConvNet, channels_last, needs_channels_first
 from .fast.decoder import FusedDecoder
 from .fast.tracing import Traced, trace
-from .layout import Columns, Layout, converted_all, named_tensors, shallow_copy
+from .layout import Coordinates, Layout, converted_all, named_tensors, shallow_copy
 from .net_kinds import NetKinds
 from .random import noise, rng, secret, seeds
 from .types import Beside
@@ -54,7 +53,7 @@ class World:
     public: Data           # … and those from which a net may learn before the first round: nobody's, or the same
     shards: Shards
     layout: Layout
-    sent: Columns          # the columns that travel: all but the layers a personalised method keeps at home
+    sent: Coordinates          # the columns that travel: all but the layers a personalised method keeps at home
     seed: int
     rounds: int
     dtype: torch.dtype
@@ -76,10 +75,9 @@ class World:
     foreground: bool = False              # whether the main thread drives the run, so that no cell runs beside it
     notices: tuple[str, ...] = ()         # what the trial batch showed that the user should know
     buffers: dict[str, Tensor] | None = None   # the current buffers of the client that is training, once they change
-    vmaps: bool = False                   # unused; it keeps the constructor of earlier releases valid
     traced: Traced | None = None          # on the plain path: explicit passes that replace the module's, and autograd
     channels_last: nn.Module | None = None   # on the plain path: `net`, if it may run in that memory format
-    revision: int = REVISION
+    trains_all_statistics: bool = False   # pretrained running statistics too, as in some stored runs
     half: torch.dtype = torch.bfloat16
     # On a GPU or under DP-SGD, clients on the plain path may still be stacked; `obstacle` says why they are not.
     stacking: Literal["", "by default", "on request"] = ""
@@ -133,10 +131,6 @@ class World:
     def has_secret_noise(self) -> bool:
         """Whether privacy noise comes from the operating system, and not from the seed."""
         return self.asks_for_secrecy or self.task.at_sites
-
-    def has(self, change: Change) -> bool:
-        """Whether a change of behaviour applies: always, unless the run began in a release before it."""
-        return change.applies_to(self.revision)
 
     def keys(self, purpose: str, round: int, ids: Tensor | int) -> Tensor:
         """Random keys [C] for the clients `ids` in a round. They are the same on every machine and in every chunk."""
@@ -341,7 +335,7 @@ class World:
         own = [buffer for buffer in self.layout.buffers if buffer.name.startswith(prefix)]
         layout = Layout.of(net, tuple(b.name[len(prefix):] for b in own if b.name not in self.layout.server_buffers))
         first = self.layout.offsets[self.layout.names.index(f"nets.{kind}.{layout.names[0]}")]
-        one = replace(self.with_net(net, layout).fused(), sent=Columns((), layout.total),
+        one = replace(self.with_net(net, layout).fused(), sent=Coordinates((), layout.total),
                       conv_net=None if self.mixed or self.plain else self._conv_net_of(net, layout))
         if own:   # they follow the parameters of all models
             spans = [(first, layout.buffers[0].offset), *((b.offset, b.shape.numel()) for b in own)]

@@ -26,6 +26,7 @@ QUESTIONS = {
     "ParityPenalty": "my-parity-penalty",
     "Ditto": "my-ditto",
 }
+BUILT_IN = {"Scaffold": "SCAFFOLD", "Gaussian": "CentralDP"}  # where a lesson names its class otherwise
 
 
 class Learner:
@@ -75,7 +76,7 @@ class Learner:
             raise AttributeError(f"a learner has no {name!r}; its classes are {', '.join(QUESTIONS)}")
         if _file(name).is_file():
             return _load(name)
-        return getattr(import_module(PACKAGE), name)
+        return getattr(import_module(PACKAGE), BUILT_IN.get(name, name))
 
     def __dir__(self) -> list[str]:
         return ["add", *QUESTIONS]
@@ -84,7 +85,11 @@ class Learner:
         lines = [f"Lesson  {'Class':23}In use"]
         for name, question in QUESTIONS.items():
             lesson = int(find(question).lesson.stem[:2])
-            used = f"yours: {_file(name).as_posix()}" if _file(name).is_file() else f"built-in: fl.{name}"
+            used = (
+                f"yours: {_file(name).as_posix()}"
+                if _file(name).is_file()
+                else f"built-in: fl.{BUILT_IN.get(name, name)}"
+            )
             lines.append(f"{lesson:6}  learner.{name:15}{used}")
         return "\n".join(lines)
 

@@ -11,7 +11,7 @@ from torch import Tensor
 from ..core.errors import BadInput
 from ..core.language import translate
 from ..core.spec.part import Part, paths_in
-from ..core.types import Memory, State, Table, chunks_of
+from ..core.types import ClientTable, PartState, RunState, chunks_of
 from ..experiments.editing import continued
 from ..experiments.experiment import Experiment
 from ..experiments.paths import value_at
@@ -133,7 +133,7 @@ def _check_epsilon(old: Plan, new: Plan, round: int) -> None:
         raise CannotContinue("ε would not be valid for the whole run if {setting} changed", ", ".join(changed))
 
 
-def carried(state: State, old: Plan, new: Plan) -> State:
+def carried(state: RunState, old: Plan, new: Plan) -> RunState:
     """The state of a run of `old`, for `new`. It shares tensors with `state`.
 
     An unchanged part keeps its state if the shapes still fit. A part with other settings keeps it if those do not
@@ -160,12 +160,12 @@ def carried(state: State, old: Plan, new: Plan) -> State:
             initial = _share(blank.memory[place], prefix)
             if _fits(_share(was.memory[place], old_prefix), initial, exactly=part != old_part):
                 kept = _share(state.memory[place], old_prefix)
-                kept = Memory({name: kept.own[name] for name in initial.own if name in kept.own},
+                kept = PartState({name: kept.own[name] for name in initial.own if name in kept.own},
                               {name: kept.shared[name] for name in initial.shared if name in kept.shared})
                 memory[place] |= kept.prefixed(prefix) if prefix else kept
         for name, table in fresh.memory[place].own.items():
             if memory[place].own[name] is table:
-                memory[place] |= Memory({name: _written_out(table, blank.memory[place].own[name], new, place)})
+                memory[place] |= PartState({name: _written_out(table, blank.memory[place].own[name], new, place)})
     return replace(state, memory=memory)
 
 
@@ -182,15 +182,15 @@ def _kind(part: Part | None) -> tuple[str, str] | None:
     return None if part is None else (part.slot, display_name(part))
 
 
-def _share(memory: Memory, prefix: str) -> Memory:
+def _share(memory: PartState, prefix: str) -> PartState:
     if prefix:
         return memory.under(prefix)
     own, shared = ({name: entry for name, entry in entries.items() if not name.partition(".")[0].isdecimal()}
                    for entries in (memory.own, memory.shared))
-    return Memory(own, shared)
+    return PartState(own, shared)
 
 
-def _fits(one: Memory, other: Memory, exactly: bool) -> bool:
+def _fits(one: PartState, other: PartState, exactly: bool) -> bool:
     """Whether the entries that two initial states share have the same shapes and, if `exactly`, the same values."""
     pairs = [(one.shared[name], other.shared[name]) for name in one.shared.keys() & other.shared.keys()]
     pairs += [(one.own[name].fill, other.own[name].fill) for name in one.own.keys() & other.own.keys()]
@@ -201,7 +201,7 @@ def _equal(a: Tensor, b: Tensor) -> bool:
     return bool(((a == b) | a.isnan() & b.isnan()).all())
 
 
-def _written_out(fresh: Table, blank: Table, plan: Plan, place: str) -> Table:
+def _written_out(fresh: ClientTable, blank: ClientTable, plan: Plan, place: str) -> ClientTable:
     """A checkpoint holds only the rows that were written, so a default that follows the global model is written."""
     if _equal(fresh.fill, blank.fill):
         return fresh

@@ -12,7 +12,7 @@ from torch import Tensor
 from ..core import large_tensors
 from ..core.round_state import Round, Write
 from ..core.stages import ModelState, Point
-from ..core.types import Cohort, Memory, Payload, State, Stop
+from ..core.types import Cohort, PartState, Payload, RunState, Stop
 from ..core.user_code.user_errors import located
 from ..parts.local.plain_loop import train_locally
 from ..parts.local.stacked_loop import Stackable
@@ -40,7 +40,7 @@ class ClientResults:
     unmasked: Tensor | None = None                          # under secure aggregation, for the round picture
 
 
-def train_chunk(plan: Plan, state: State, stop: Stop, cohort: Cohort) -> ClientResults:
+def train_chunk(plan: Plan, state: RunState, stop: Stop, cohort: Cohort) -> ClientResults:
     """What the clients of a chunk do: pure in its arguments, so that it may run anywhere, in any chunks."""
     e = plan.experiment
     parts = (e.distribute, e.local, e.personalise, e.privatise, e.attack, e.encode, *e.fairness,
@@ -60,7 +60,7 @@ def _train_chunk(round: Round) -> ClientResults:
     keys = world.private_keys("training", cohort.round, ids)
     trained = train(world, start, cohort, mine, keys, plan.tamper(cohort), round.stop)
     round.start, round.trained = start, trained
-    round.update("local", Memory(trained.own))
+    round.update("local", PartState(trained.own))
     blocks = dict(trained.extras)
     if "update" not in blocks:
         blocks["update"] = world.sent.take(large_tensors.add(trained.end, start, alpha=-1))
@@ -68,7 +68,7 @@ def _train_chunk(round: Round) -> ClientResults:
     payload, codec = wire.encoded(e.encode, round.run(Point.UPDATE, updates), plan.space,
                                   world.keys("encode", cohort.round, ids), state.memory["encode"].at_clients(ids),
                                   e.local.travels(world, state))
-    round.update("encode", Memory(codec.own))
+    round.update("encode", PartState(codec.own))
     payload = round.run(Point.SEND, payload)
     statistics = buffers.after_training(round, trained.end)
     return ClientResults(payload, round.writes, e.distribute.kept_at_client(world, trained.end), trained.loss,

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from torch import Tensor
 
 from ..core.events import Event, RoundEnded
-from ..core.types import Cohort, State
+from ..core.types import Cohort, RunState
 
 
 @dataclass(frozen=True)
@@ -22,7 +22,7 @@ class Uploads:
 class Completed(Event):
     """Follows a round and its evaluation."""
 
-    state: State
+    state: RunState
     ended: RoundEnded
     metrics: dict[str, float | None]
     is_best: bool

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from ..core.data.read_ahead import loader_workers
 from ..core.events import Event, Warned
-from ..core.types import Interrupted, State, Stop, never
+from ..core.types import Interrupted, RunState, Stop, never
 from ..core.user_code.user_errors import located
 from ..parts.partition.changing import changing, in_round
 from .backends import Backend, backend_for
@@ -44,7 +44,7 @@ class Driver:
         seeded: Gives a context that seeds the user's hooks during a named step.
     """
 
-    def __init__(self, plan: Plan, state: State, executor: Executor, stop: Stop = never) -> None:
+    def __init__(self, plan: Plan, state: RunState, executor: Executor, stop: Stop = never) -> None:
         foreground = threading.current_thread() is threading.main_thread()
         self.plan = replace(plan, world=replace(plan.world, foreground=foreground))
         self.state = state

@@ -17,7 +17,7 @@ from ..core.spec.part import parts_in
 from ..core.stages import Point
 from ..core.text import listed, size, span
 from ..core.threads import ending, one_thread
-from ..core.types import Interrupted, State
+from ..core.types import Interrupted, RunState
 from ..core.user_code.user_objects import runs_user_code, user_defines
 from ..core.world import World
 from ..parts.contributions import own_messages
@@ -176,7 +176,7 @@ def _depends_on_user_code(plan: Plan) -> bool:
     return False
 
 
-def expected_bytes(plan: Plan, state: State) -> tuple[dict[str, float], bool]:
+def expected_bytes(plan: Plan, state: RunState) -> tuple[dict[str, float], bool]:
     """The expected bytes of the whole run by kind of message, from its initial state, and whether they are exact."""
     e, world = plan.experiment, plan.world
     reports = plan.participants
@@ -185,7 +185,7 @@ def expected_bytes(plan: Plan, state: State) -> tuple[dict[str, float], bool]:
     return {kind: e.rounds * size for kind, size in sizes.items()}, exact and plan.participation.exact
 
 
-def _training(plan: Plan, state: State, executor: Executor, reports: float) -> float:
+def _training(plan: Plan, state: RunState, executor: Executor, reports: float) -> float:
     """Seconds of one round's client half: the first chunk really trains for a few looks at the clock."""
     e, world = plan.experiment, plan.world
     began, marks = _now(world), []
@@ -215,7 +215,7 @@ def _now(world: World) -> float:
     return time.perf_counter()
 
 
-def _reading(plan: Plan, state: State) -> float:
+def _reading(plan: Plan, state: RunState) -> float:
     """Seconds of all readings of the run, from one of each; the first of a process loads libraries and is not timed."""
     e, always = plan.experiment, tests_always(plan)
     for _ in range(2):
@@ -235,7 +235,7 @@ def _reading(plan: Plan, state: State) -> float:
     return seconds
 
 
-def _memory(plan: Plan, tables: list[client_table.Table], most: int, reports: float, chunk: int) -> int:
+def _memory(plan: Plan, tables: list[client_table.ClientTable], most: int, reports: float, chunk: int) -> int:
     world, item = plan.world, plan.world.dtype.itemsize
     rows = sum(t.numel() * t.element_size() for t in vars(world.data).values() if isinstance(t, torch.Tensor))
     registered = world.clients * (24 + 4 * len(tables))              # where its rows are, and where what it remembers

@@ -6,7 +6,7 @@ from collections.abc import Generator, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ..core.events import Event, Failed, RoundEnded, Stopped
-from ..core.types import Interrupted, State, Stop, never
+from ..core.types import Interrupted, RunState, Stop, never
 from .completed import Completed
 from .driver import Driver
 from .execution.retries import Abandoned
@@ -20,12 +20,12 @@ if TYPE_CHECKING:
     from .plan import Plan
 
 # An event, with the run's state if a checkpoint may be written once the event is recorded.
-Step = tuple[Event, State | None]
+Step = tuple[Event, RunState | None]
 
 
 def rounds(
     plan: Plan,
-    state: State,
+    state: RunState,
     executor: Executor,
     stop: Stop = never,
     settings: dict[str, Any] | None = None,

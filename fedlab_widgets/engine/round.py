@@ -13,7 +13,7 @@ Other methods take the same steps with other parts. A part is an object in a fie
 `aggregate=Median()`. It may also add stages, which are functions that run at a fixed `Point` of the round.
 
 Three values appear throughout. The `Plan` is what stays fixed: the experiment, the partitioned data and the model's
-architecture. The `State` is what a round changes: the weights, and what parts keep between rounds. A `Round` holds
+architecture. The `RunState` is what a round changes: the weights, and what parts keep between rounds. A `Round` holds
 both, with the cohort and whatever the steps have produced so far.
 """
 
@@ -27,7 +27,7 @@ from typing import TYPE_CHECKING
 from ..core.events import Event
 from ..core.round_state import Round
 from ..core.stages import Point
-from ..core.types import Memory, State, Stop
+from ..core.types import PartState, RunState, Stop
 from .backends import Backend, PlanGuard, backend_for
 from .client_side import ClientResults
 from .communication.transfers import record_downloads, simulate_network
@@ -42,12 +42,12 @@ if TYPE_CHECKING:
 
 def run_round(
     plan: Plan,
-    state: State,
+    state: RunState,
     executor: Executor,
     stop: Stop,
     recorder: RoundRecorder | None = None,
     guard: PlanGuard = nullcontext,
-) -> tuple[State, list[Event]]:
+) -> tuple[RunState, list[Event]]:
     """Run the round that follows `state`.
 
     Args:
@@ -88,7 +88,7 @@ def run_round(
     return round.state, events
 
 
-def select(backend: Backend, state: State, limit: int | None = None) -> Round:
+def select(backend: Backend, state: RunState, limit: int | None = None) -> Round:
     """Sample the cohort, and ask it what the server must know before training.
 
     Args:
@@ -131,7 +131,7 @@ def update(round: Round, backend: Backend, recorder: RoundRecorder) -> None:
     simulate_network(round)
 
 
-def _consult(round: Round, schedule_state: Memory) -> None:
+def _consult(round: Round, schedule_state: PartState) -> None:
     """Let parts question the cohort, narrow it and change its weights."""
     round.set_memory("schedule", round.state.memory["schedule"] | schedule_state)
     round.run(Point.COHORT, round.cohort)

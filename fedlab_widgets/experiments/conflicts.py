@@ -9,8 +9,8 @@ from ..core.errors import BadInput
 from ..core.language import translate, translate_label
 from ..core.spec.part import Part
 from ..parts.aggregate.mean import BOUNDED_MEAN, Mean
-from ..parts.privatise.gaussian import Gaussian
-from ..parts.privatise.local_noise import LocalNoise
+from ..parts.privatise.gaussian import CentralDP
+from ..parts.privatise.local_noise import LocalDP
 from .editing import edit, replace
 from .experiment import Experiment, Unchecked
 from .labels import part_label
@@ -143,12 +143,12 @@ def _other_mechanisms(slots: dict[str, Any]) -> Iterator[tuple[str, dict[str, An
             yield name, slots | {"local": local}
             yield name, slots | {"local": local, "encode": _default("encode")}   # a secure sum rules out much
         if plain := without_dp_sgd(slots["local"]):
-            central = Gaussian(**budget_of(slots["local"].optimiser_in_force))
+            central = CentralDP(**budget_of(slots["local"].optimiser_in_force))
             yield _names([central]), slots | {"local": plain, "privatise": central}
         return
-    shared = {name: value for name, value in old if name in Gaussian.model_fields and value is not None}
+    shared = {name: value for name, value in old if name in CentralDP.model_fields and value is not None}
     if old.noise_added_by == "server" and not are_few(dict(slots["partition"]).get("clients")):
-        central = Gaussian(**shared)
+        central = CentralDP(**shared)
         yield _names([central]), slots | {"privatise": central}
     if local := with_dp_sgd(slots["local"], **budget_of(old)):
         private = slots | {"local": local, "privatise": None}
@@ -157,7 +157,7 @@ def _other_mechanisms(slots: dict[str, Any]) -> Iterator[tuple[str, dict[str, An
         # Distributed DP has brought secure aggregation, which rules out most aggregators.
         yield name, private | {slot: _default(slot) for slot in _needs(old)}
     if old.central:   # it fits any aggregator and optimiser, but seldom learns
-        at_clients = LocalNoise(**shared)
+        at_clients = LocalDP(**shared)
         yield _names([at_clients]), slots | {"privatise": at_clients}
 
 

@@ -61,10 +61,10 @@ def _unreleased(e: Experiment, part: Fairness) -> tuple[str, str]:
 def _unsound(e: Experiment, release: Release) -> tuple[str, str] | None:
     """Why the noise on a statistic would not be enough, and the fix."""
     if release.unit == "sample":
-        if release.part.decides and e.personalised:
+        if release.part.post_processes and e.personalised:
             return ("it counts the predictions of personalised models, which are trained without noise",
                     "remove the personalisation, or let each client choose its own thresholds with scope='local'")
         return None
     if e.privatise is not None and e.privatise.noise_added_by == "clients" and e.encode.sums and not release.masked:
-        return f"encode = {e.encode.name} cannot mask its statistics", "set encode to 'secure_sum'"
+        return f"encode = {e.encode._title} cannot mask its statistics", "set encode to 'SecureAggregation'"
     return None

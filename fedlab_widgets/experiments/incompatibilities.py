@@ -55,8 +55,8 @@ def _unseen_client_problems(e: Experiment) -> Iterator[Problem]:
         return
     if e.partition.splits_columns or implements(e.task, "evaluate_models"):
         yield Problem(
-            f"unseen clients cannot be evaluated separately with task = {e.task.name} and partition = "
-            f"{e.partition.name}",
+            f"unseen clients cannot be evaluated separately with task = {e.task._title} and partition = "
+            f"{e.partition._title}",
             "set schedule.unseen to 0, and clear evaluate.adapt_steps",
             "schedule.unseen evaluate.adapt_steps",
         )
@@ -67,13 +67,6 @@ def _correction_problems(e: Experiment) -> Iterator[Problem]:
         follows_mean = correction.follows_weights and type(e.aggregate) is Mean
         if correction.equal_weights and not (e.aggregate.equal_weights or follows_mean):
             yield _unequal_weights_problem(e, correction)
-        if correction.plain_steps and (momentum := getattr(e.local.optimiser_in_force, "momentum", 0)):
-            yield Problem(
-                f"local.momentum = {momentum} with {type(correction).__name__}, whose formula assumes SGD without "
-                "momentum",
-                "set local.momentum to 0",
-                "local.momentum",
-            )
 
 
 def _unequal_weights_problem(e: Experiment, correction: Correct) -> Problem:
@@ -85,7 +78,7 @@ def _unequal_weights_problem(e: Experiment, correction: Correct) -> Problem:
             fix += ", or the correction's weighted to True"
     else:
         weighting = "its own rule"
-        fix = f"remove the correction, or replace aggregate = {e.aggregate.name}"
+        fix = f"remove the correction, or replace aggregate = {e.aggregate._title}"
     return Problem(
         f"local.correct = {type(correction).__name__} assumes equal aggregation weights, but aggregate weights clients "
         f"by {weighting}",
@@ -106,9 +99,9 @@ def _duplicate_problems(e: Experiment) -> Iterator[Problem]:
 
 def _mitigation_problems(e: Experiment) -> Iterator[Problem]:
     for mitigation in e.fairness:
-        if mitigation.decides and e.evaluate.monitored:
+        if mitigation.post_processes and e.evaluate.monitored:
             yield Problem(
-                f"fairness = {mitigation.name} is applied after the last planned round, so an earlier model would "
+                f"fairness = {mitigation._title} is applied after the last planned round, so an earlier model would "
                 "lack it",
                 "clear evaluate.patience, evaluate.target and evaluate.keep_best",
                 "fairness",
@@ -116,7 +109,7 @@ def _mitigation_problems(e: Experiment) -> Iterator[Problem]:
         changes_loss = implements(mitigation, "penalty", "rows")
         if changes_loss and not (e.local.heeds_fairness and e.local.optimiser_in_force.heeds_fairness):
             yield Problem(
-                f"fairness = {mitigation.name} changes the clients' loss, which local = {e.local.name} does not "
+                f"fairness = {mitigation._title} changes the clients' loss, which local = {e.local._title} does not "
                 "support",
                 "use SGD or Adam, and a method without its own local training, such as fl.FedAvg()",
                 "fairness local",
@@ -135,15 +128,15 @@ def _central_noise_problems(e: Experiment) -> Iterator[Problem]:
                 "aggregate to a mean with uniform weights and the expected denominator"
             )
         yield Problem(
-            f"privatise = {e.privatise.name} cannot calibrate its noise: one client's influence on "
-            f"aggregate = {e.aggregate.name} has no known bound with these settings",
+            f"privatise = {e.privatise._title} cannot calibrate its noise: one client's influence on "
+            f"aggregate = {e.aggregate._title} has no known bound with these settings",
             fix,
             "privatise aggregate",
         )
     elif e.participation(1000).sampling is None:
         yield Problem(
-            f"privatise = {e.privatise.name} cannot account for schedule = {e.schedule.name}: its "
+            f"privatise = {e.privatise._title} cannot account for schedule = {e.schedule._title}: its "
             "sampling distribution is unknown",
-            "set schedule to 'lockstep', with PoissonSampler, UniformSampler or AllClients",
+            "set schedule to 'Synchronous', with PoissonSampler, UniformSampler or AllClients",
             "privatise schedule",
         )

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from ..core.spec.aliases import public_name
-from ..core.spec.message_names import with_public_names
 from ..core.spec.part import Part
 from ..core.spec.problem import Problem
 from ..core.user_code.user_objects import is_custom_class, user_defines
@@ -18,7 +16,7 @@ if TYPE_CHECKING:
 
 def warnings_of(part: Part, path: str, plan: Plan) -> Iterator[str]:
     """Yield the part's own remarks, and a warning for each field and function of it that has no effect."""
-    remarks = [*map(_renamed, part.remarks(plan))]
+    remarks = [*part.remarks(plan)]
     yield from remarks
     unused = dict(_unused_fields(part, path))
     yield from unused.values()
@@ -26,7 +24,7 @@ def warnings_of(part: Part, path: str, plan: Plan) -> Iterator[str]:
         is_set = getattr(part, name) not in (neutral, type(part).model_fields[name].default)
         if is_set and name not in unused and not any(name in remark for remark in remarks):
             yield Problem(f"{path}.{name} = {getattr(part, name)!r:.60} has no effect with the other settings",
-                          f"see help({public_name(type(part))}) for when it applies", f"{path}.{name}")
+                          f"see help({part._title}) for when it applies", f"{path}.{name}")
     if is_custom_class(part):
         from ..core.user_code.hook_names import uncalled_functions  # other runs do not need it
 
@@ -44,12 +42,6 @@ def evaluation_warnings(e: Experiment) -> Iterator[Problem]:
     for name, needed in needs.items():
         if (value := getattr(e.evaluate, name)) != type(e.evaluate).model_fields[name].default:
             yield Problem(f"evaluate.{name} = {value!r} has no effect", f"set {needed} too", f"evaluate.{name}")
-
-
-def _renamed(remark: str) -> str:
-    """A remark with the public names of parts. It keeps its class, which tells a note from a warning."""
-    text = with_public_names(remark)
-    return remark if text == remark else type(remark)(text)
 
 
 def _unused_fields(part: Part, path: str) -> Iterator[tuple[str, Problem]]:

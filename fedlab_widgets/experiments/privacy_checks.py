@@ -14,9 +14,9 @@ import numpy as np
 from ..core.accounting.accountant import PoissonSampling
 from ..core.spec.part import Part, parts_in
 from ..core.spec.problem import Problem
-from ..parts.encode.secure_sum import SecureSum
+from ..parts.encode.secure_sum import SecureAggregation
 from ..parts.partition.reuse import Reuse
-from ..parts.privatise.discrete_gaussian import DiscreteGaussian
+from ..parts.privatise.discrete_gaussian import DistributedDP
 
 if TYPE_CHECKING:
     from ..engine.plan import Plan
@@ -44,15 +44,15 @@ def budget_problems(e: Experiment) -> Iterator[Problem]:
 def spec_problems(e: Experiment) -> Iterator[Problem]:
     """The problems that can be seen without the data."""
     if e.privatise is not None and e.privatise.central and e.attack is not None and e.attack.needs_all:
-        yield Problem(f"attack = {e.attack.name} builds its updates from those of the honest clients, so one honest "
-                      f"client can move the sum by more than the clipping norm that privatise = {e.privatise.name} "
+        yield Problem(f"attack = {e.attack._title} builds its updates from those of the honest clients, so one honest "
+                      f"client can move the sum by more than the clipping norm that privatise = {e.privatise._title} "
                       "accounts for",
-                      "choose an attack that does not see other updates, or local DP (privatise='local_noise')",
+                      "choose an attack that does not see other updates, or local DP (privatise='local_dp')",
                       "attack privatise")
     if any(isinstance(each, Reuse) and each.clients != getattr(each.of, "clients", 0) for each in parts_in(e)):
         # Label DP reuses its noise wherever a sample is used.
         for part in (part for part in sample_guarantees(e) if part.protected_unit != "label"):
-            yield Problem(f"partition = reuse gives each sample to several clients, and {part.slot} = {part.name} "
+            yield Problem(f"partition = Reuse gives each sample to several clients, and {part.slot} = {part._title} "
                           "accounts for one use of it", "choose a partition that gives every sample to one client",
                           ("partition", part.slot))
 
@@ -71,8 +71,9 @@ def withheld_sums(e: Experiment, clients: int, ledger: Any) -> Iterator[Problem]
     (1 + e^epsilon) p to delta, which is accepted up to 1% of delta.
     """
     sampling = e.participation(clients).sampling
-    if not (isinstance(e.encode, SecureSum) and isinstance(sampling, PoissonSampling) and e.privatise is not None
-            and e.privatise.central and not isinstance(e.privatise, DiscreteGaussian)):
+    if not (isinstance(e.encode, SecureAggregation) and isinstance(sampling, PoissonSampling)
+            and e.privatise is not None
+            and e.privatise.central and not isinstance(e.privatise, DistributedDP)):
         return
     from scipy.stats import binom  # slow to import
 
@@ -84,8 +85,8 @@ def withheld_sums(e: Experiment, clients: int, ledger: Any) -> Iterator[Problem]
     chance = min(e.rounds * float(binom.pmf(drawn, eligible, sampling.q) @ fails), 1.0)
     if chance and math.log(chance) + np.logaddexp(0, ledger.epsilon(e.rounds)) > math.log(ledger.delta / 100):
         also = ", lower schedule.dropout, raise encode.neighbours" if dropout else ""
-        yield Problem(f"encode = secure_sum withholds the sum of a round with too few clients, here with probability "
-                      f"{chance:.1g} in the run, which the accountant of privatise = {e.privatise.name} cannot cover "
-                      "under Poisson sampling",
-                      f"raise schedule.sampler.q (now {sampling.q:g}){also}, or use the sampler 'fixed'",
+        yield Problem("encode = SecureAggregation withholds the sum of a round with too few clients, here with "
+                      f"probability {chance:.1g} in the run, which the accountant of privatise = {e.privatise._title} "
+                      "cannot cover under Poisson sampling",
+                      f"raise schedule.sampler.q (now {sampling.q:g}){also}, or use the sampler 'UniformSampler'",
                       "encode privatise schedule.sampler")

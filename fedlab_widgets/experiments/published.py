@@ -44,13 +44,13 @@ from ..parts.partition.natural import Natural
 from ..parts.partition.reuse import Reuse
 from ..parts.partition.scaled_by_client import ScaledByClient
 from ..parts.partition.shards import Shards
-from ..parts.schedule.lockstep import Lockstep
-from ..parts.schedule.samplers import Fixed
+from ..parts.schedule.lockstep import Synchronous
+from ..parts.schedule.samplers import UniformSampler
 from ..parts.server.adaptive import Adaptive
 from ..parts.task.benchmarks.adult_all_columns import AdultAllColumns
 from ..parts.task.benchmarks.fed_heart_disease import FedHeartDisease
 from ..parts.task.benchmarks.generated_clients import Cube
-from ..parts.task.benchmarks.shipped import Mnist
+from ..parts.task.benchmarks.shipped import MNIST
 from .experiment import Evaluation, Experiment
 from .published_titles import TITLES
 
@@ -150,8 +150,9 @@ def _one_client(base: Experiment, **changes: Any) -> Control:
 
 
 def _mcmahan() -> Setting:
-    base = _experiment("mcmahan-2nn", target=TARGET, task=Mnist(pixels="unit"), net=MLP(hidden=(200, 200)),
-                       partition=IID(clients=100), schedule=Lockstep(sampler=Fixed(m=10)), local=SGD(lr=0.1, batch=10))
+    base = _experiment("mcmahan-2nn", target=TARGET, task=MNIST(pixels="unit"), net=MLP(hidden=(200, 200)),
+                       partition=IID(clients=100), schedule=Synchronous(sampler=UniformSampler(m=10)),
+                       local=SGD(lr=0.1, batch=10))
     return Setting(
         base.name,
         "McMahan et al. (2017), Table 1 (2NN, C = 0.1, B = 10), checked in a third party's transcription of "
@@ -200,7 +201,7 @@ _WHICH_ROUND = "The table does not say which round it reports; we take the last.
 
 
 def _niid_bench_mnist() -> Setting:
-    base = _experiment("niid-bench-mnist", task=Mnist(pixels="unit"), net=LeNet(pad=False), partition=_LABEL_SKEW,
+    base = _experiment("niid-bench-mnist", task=MNIST(pixels="unit"), net=LeNet(pad=False), partition=_LABEL_SKEW,
                        local=_NIID_BENCH, rounds=50)
     return Setting(
         base.name,
@@ -240,9 +241,9 @@ def _niid_bench_cube() -> Setting:
 
 
 def _fedprox() -> Setting:
-    base = _experiment("fedprox-stragglers", 0.1, task=Mnist(), net=Logistic(), rounds=100,
+    base = _experiment("fedprox-stragglers", 0.1, task=MNIST(), net=Logistic(), rounds=100,
                        partition=LabelsPerClient(clients=1000, labels=2, sigma=2, adjacent=True, min_rows=5),
-                       schedule=Lockstep(sampler=Fixed(m=10)),
+                       schedule=Synchronous(sampler=UniformSampler(m=10)),
                        local=SGD(lr=0.03, epochs=10, batch=10, weight_decay=0.001, stragglers=0.9))
     return Setting(
         base.name,
@@ -259,7 +260,7 @@ def _fedprox() -> Setting:
 
 
 def _opacus() -> Setting:
-    base = _experiment("opacus-dp-sgd", task=Mnist(), net=ReferenceCNN(architecture="opacus"), partition=IID(clients=1),
+    base = _experiment("opacus-dp-sgd", task=MNIST(), net=ReferenceCNN(architecture="opacus"), partition=IID(clients=1),
                        local=PrivateSGD(lr=0.25, batch=240, clip=1.5, noise_multiplier=1.3), rounds=15)
     return Setting(
         base.name,
@@ -272,10 +273,10 @@ def _opacus() -> Setting:
 
 def _bucketing() -> Setting:
     # The Byzantine clients 20 to 24 reuse the samples of clients 0 to 4, as in the source.
-    base = _experiment("bucketing-mimic", every=30, task=Mnist(), net=ReferenceCNN(architecture="bucketing"),
+    base = _experiment("bucketing-mimic", every=30, task=MNIST(), net=ReferenceCNN(architecture="bucketing"),
                        partition=Reuse(clients=25, of=Shards(clients=20, shards=1)), rounds=600,
                        local=SGD(lr=0.01, steps=1, batch=32),
-                       attack=Mimic(liars=tuple(range(20, 25)), keep_victim=True))
+                       attack=Mimic(malicious=tuple(range(20, 25)), keep_victim=True))
     rules = {"median": (Median(), (64.27, 3.70), (78.60, 3.15)),
              "krum": (Krum(f=5), (37.33, 6.78), (53.15, 3.96)),
              # The source's nu = 0.1 applies to gradients; updates are 0.01 times as long.
@@ -297,10 +298,10 @@ def _bucketing() -> Setting:
 
 def _byzfl() -> Setting:
     # The source steps by 0.1 m with m = 0.9 m + 0.1 g, and clips m at 2. That is lr = 0.01 and updates clipped at 0.2.
-    base = _experiment("byzfl-example", every=100, task=Mnist(), net=ReferenceCNN(architecture="byzfl"), rounds=1000,
+    base = _experiment("byzfl-example", every=100, task=MNIST(), net=ReferenceCNN(architecture="byzfl"), rounds=1000,
                        partition=Reuse(clients=4, of=Dirichlet(clients=3, alpha=0.5)),
                        local=SGD(lr=0.01, steps=1, batch=25, momentum=0.9, keep_momentum=True, weight_decay=1e-4),
-                       attack=InnerProduct(liars=(3,), epsilon=3.0),
+                       attack=InnerProduct(malicious=(3,), epsilon=3.0),
                        aggregate=NormClipping(bound=0.2, then=NearestNeighbourMixing(f=1, then=TrimmedMean(f=1))))
     return Setting(
         base.name,

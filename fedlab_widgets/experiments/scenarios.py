@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from ..compat.moved_recipes import MOVED, former_recipe
 from ..core.errors import BadInput
 from ..core.spec.part import Part, catalogue, catalogue_key
 from ..core.spec.scenario import Scenario
@@ -56,9 +55,8 @@ def experiments_of(entry: Entry) -> tuple[Experiment, Experiment]:
         raise BadInput(f"problem = {scenario.problem!r:.60} has no setting; choose one of {', '.join(SETTINGS)}")
     setting = SETTINGS.get(scenario.problem, Experiment())
     if isinstance(entry, Recipe):
-        start, chosen = entry.experiment, {}
-        if not scenario.problem and entry.name in MOVED:   # its settings are relative to the default experiment
-            start = former_recipe(entry.name)
+        # Without a problem, the scenario's settings are relative to the default experiment.
+        start, chosen = entry.experiment if scenario.problem else entry.bare, {}
     else:
         start, chosen = setting, {slot_path(entry.slot): catalogue_key(entry)}
     run = start.changed(**{**scenario.shared, **chosen, **scenario.changes})

@@ -13,8 +13,8 @@ from ..core.user_code.user_objects import is_custom_class
 from ..parts.aggregate.mean import Mean
 from ..parts.contributions import part_stages
 from ..parts.distribute.broadcast import Broadcast
-from ..parts.encode.secure_sum import SecureSum
-from ..parts.encode.update import Update
+from ..parts.encode.secure_sum import SecureAggregation
+from ..parts.encode.update import Uncompressed
 from ..parts.fairness.releases import releases_of
 from ..parts.local.private_sgd import PrivateSGD
 from ..parts.local.shared_noise import OWN_NOISE, is_federated, refusal
@@ -59,15 +59,17 @@ def _sum_problems(e: Experiment) -> Iterator[Problem]:
     The classes are matched exactly, since a subclass would inherit any promise that its own code can break.
     """
     if e.privatise is not None:  # first, since central DP brings another mean
-        need = f"exact updates, but privatise = {e.privatise.name} clips each one"
+        need = f"exact updates, but privatise = {e.privatise._title} clips each one"
         yield refusal(need, "remove it", "privatise", {"privatise": None})
     elif type(e.aggregate) is not Mean or e.aggregate.weights != "samples":
         need = f"the mean weighted by samples, but aggregate = {e.aggregate!r}"
-        unmasked = [OWN_NOISE | {"encode": Update()}] if e.encode.sums else []  # the aggregator may need each update
+        unmasked = (
+            [OWN_NOISE | {"encode": Uncompressed()}] if e.encode.sums else []
+        )  # the aggregator may need each update
         yield refusal(need, "use fl.Mean()", "aggregate", {"aggregate": Mean()}, *unmasked)
-    if type(e.encode) not in (Update, SecureSum):
-        need = f"exact updates, but encode = {e.encode.name} changes each one"
-        yield refusal(need, "use fl.SecureAggregation(), or no compression", "encode", {"encode": SecureSum()})
+    if type(e.encode) not in (Uncompressed, SecureAggregation):
+        need = f"exact updates, but encode = {e.encode._title} changes each one"
+        yield refusal(need, "use fl.SecureAggregation(), or no compression", "encode", {"encode": SecureAggregation()})
     if type(e.distribute) is not Broadcast or e.net.client_nets:
         yield refusal("all clients to start from one global model", "remove local layers", "distribute net")
     if not e.schedule.in_step or e.participation(1000).weights is not None:
@@ -77,14 +79,14 @@ def _sum_problems(e: Experiment) -> Iterator[Problem]:
         yield refusal("honest clients, since a malicious one can leave out its share", "", "attack")
     for release in releases_of(e):
         if release.per_client and release.demand.timing is not Timing.LAST:
-            need = f"all clients to be treated alike, but fairness = {release.part.name} replies to each on its own"
+            need = f"all clients to be treated alike, but fairness = {release.part._title} replies to each on its own"
             yield refusal(need, "choose a mitigation over all clients", "fairness")
     for stage in part_stages(e):
         assert stage.part is not None
         is_known = stage.place == "probe" or stage.part is e.local or stage.part is e.encode
         keeps_updates = stage.point is Point.COHORT and stage.dp_safe
         if stage.point in BEFORE_THE_SUM and not (is_known or keeps_updates):
-            need = f"exact updates, but {stage.part.slot} = {stage.part.name} reads or changes each one"
+            need = f"exact updates, but {stage.part.slot} = {stage.part._title} reads or changes each one"
             yield refusal(need, "remove it", stage.place)
     if is_custom_class(e.local):
-        yield refusal(f"fl.PrivateSGD itself, but local = {e.local.name} is a subclass", "", "local")
+        yield refusal(f"fl.PrivateSGD itself, but local = {e.local._title} is a subclass", "", "local")

@@ -11,21 +11,28 @@ import torch
 from torch import Tensor, nn
 
 from ..core.activity import track
-from ..core.client_table import Table as ClientTable
+from ..core.client_table import ClientTable
 from ..core.data.model_io import arguments
-from ..core.layout import Columns as Coordinates
+from ..core.layout import Coordinates
 from ..core.messages import Message, Protection, RunInfo
 from ..core.round_state import RoundContext
 from ..core.spec.part import slot
-from ..core.stages import ModelState, Point, Stage, Upload
-from ..core.stages import Order as StageOrder
-from ..core.types import Block, Cohort, Payload, Stop, Tamper, View, never
-from ..core.types import Combined as AggregationResult
-from ..core.types import Memory as PartState
-from ..core.types import Reply as ServerReply
-from ..core.types import Space as UpdateLayout
-from ..core.types import State as RunState
-from ..core.types import Trained as TrainResult
+from ..core.stages import ModelState, Point, Stage, StageOrder, Upload
+from ..core.types import (
+    AggregationResult,
+    Block,
+    Cohort,
+    PartState,
+    Payload,
+    RunState,
+    ServerReply,
+    Stop,
+    Tamper,
+    TrainResult,
+    UpdateLayout,
+    View,
+    never,
+)
 from ..core.user_code.user_objects import implements
 from ..core.world import World
 from .correct.base import LocalStep

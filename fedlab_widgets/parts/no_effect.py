@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from ..core.spec.message_names import shown_key
 from ..core.spec.part import Part
 from ..core.spec.problem import Problem
 from .encode.base import Encode, encoded_bytes
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
 
 def no_effect(part: Part, reason: str, fix: str, *changes: dict[str, Any]) -> Problem:
     """The warning that a part has no effect, with the reason as a clause and the changes that give it one."""
-    return Problem(f"{shown_key(part.name, type(part))} has no effect {reason}", fix, changes=changes)
+    return Problem(f"{part._title} has no effect {reason}", fix, changes=changes)
 
 
 def switched_off(part: Part, *fields: str, at: float = 0) -> Iterator[Problem]:
@@ -63,5 +62,5 @@ def no_saving(codec: Encode, plan: Plan, field: str) -> Iterator[Problem]:
     """The warning if a codec sends at least as many bytes as the plain update, which a lower `field` would change."""
     if encoded_bytes(codec, plan.space, plan.world.dtype) >= plan.space.width * plan.world.dtype.itemsize > 0:
         value, usual = getattr(codec, field), type(codec).model_fields[field].default
-        yield Problem(f"{codec.name} saves no communication with {field} = {value:g}", f"lower {field}",
+        yield Problem(f"{codec._title} saves no communication with {field} = {value:g}", f"lower {field}",
                       changes=[{f".{field}": usual}] if usual < value else [])

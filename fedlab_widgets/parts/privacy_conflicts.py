@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from ..core.messages import Protection
 from ..core.spec.problem import Problem
-from ..core.stages import Order, Point, Stage
+from ..core.stages import Point, Stage, StageOrder
 from .contributions import part_stages, side_messages
 
 if TYPE_CHECKING:
@@ -21,9 +21,9 @@ def privacy_conflicts(e: Experiment) -> Iterator[Problem]:
     claims = {}
     if e.privatise is not None:
         noise = Protection.CENTRAL_DP if e.privatise.central else Protection.LOCAL_DP
-        claims[noise] = f"privatise = {e.privatise.name}"
+        claims[noise] = f"privatise = {e.privatise._title}"
     if e.local.protected_unit:
-        claims[Protection.PRIVATE_TRAINING] = f"local = {e.local.name}"
+        claims[Protection.PRIVATE_TRAINING] = f"local = {e.local._title}"
     for message in side_messages(e) if claims else ():
         for protection, claim in claims.items():
             if protection not in message.protection:
@@ -34,13 +34,13 @@ def privacy_conflicts(e: Experiment) -> Iterator[Problem]:
         assert stage.part is not None
         if stage.place in ("privatise", "attack", "probe"):   # the mechanism itself, and its adversaries
             continue
-        who = f"{stage.part.slot} = {stage.part.name}"
+        who = f"{stage.part.slot} = {stage.part._title}"
         if e.encode.sums and stage.point in PER_CLIENT and stage.place != "encode":
-            yield Problem(f"{who} reads individual updates, and with encode = {e.encode.name} the server sees only "
+            yield Problem(f"{who} reads individual updates, and with encode = {e.encode._title} the server sees only "
                           "their sum", "remove one of them", (stage.place, "encode"))
         elif e.privatise is not None and not stage.dp_safe and _may_bypass(stage, e.privatise.central):
             yield Problem(f"{who} has a stage at Point.{stage.point.name}, where it can bypass the clipping and noise "
-                          f"of privatise = {e.privatise.name}, so epsilon might not hold",
+                          f"of privatise = {e.privatise._title}, so epsilon might not hold",
                           "remove one of them, or pass dp_safe=True if the stage preserves the guarantee",
                           (stage.place, "privatise"))
 
@@ -48,5 +48,5 @@ def privacy_conflicts(e: Experiment) -> Iterator[Problem]:
 def _may_bypass(stage: Stage, central: bool) -> bool:
     """Whether a stage runs between the first clipping and the last noise, or can change a client's weight."""
     if stage.point.on_client:
-        return stage.point is Point.SEND or stage.point is Point.UPDATE and stage.order >= Order.PRIVACY
+        return stage.point is Point.SEND or stage.point is Point.UPDATE and stage.order >= StageOrder.PRIVACY
     return central and stage.point in (Point.COHORT, *PER_CLIENT, Point.SUM)

@@ -16,7 +16,7 @@ from ..core.messages import TransferLog
 from ..core.random import secret
 from ..core.random.noise import normals
 from ..core.round_state import Question
-from ..core.types import Cohort, Memory, Reply, State, payload_bytes
+from ..core.types import Cohort, PartState, RunState, ServerReply, payload_bytes
 from ..core.world import World
 from .encode.secure_aggregation import record_keys
 from .encode.secure_protocol import Session, unsigned
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 GRID = 2**26   # steps per bound of a masked value; 64 bits then hold the sum of 10^11 samples
 
 
-def all_clients(plan: Plan, state: State) -> Cohort:
+def all_clients(plan: Plan, state: RunState) -> Cohort:
     """Those who report before the first round or after the last."""
     return plan.cohort_of(state, torch.tensor(plan.world.eligible))
 
@@ -156,10 +156,10 @@ def _masked_total(release: Release, plan: Plan, cohort: Cohort, values: Tensor, 
     return values.new_zeros(1, values.shape[1]) if opened is None else opened[None].double() * step
 
 
-def reply_to_total(release: Release, world: World, total: Tensor, shared: dict[str, Tensor]) -> Reply:
+def reply_to_total(release: Release, world: World, total: Tensor, shared: dict[str, Tensor]) -> ServerReply:
     """The part's reply to the one row of all clients."""
-    reply = release.part.reply(world, total, torch.ones(1, dtype=torch.float64), Memory(shared=shared))
+    reply = release.part.reply(world, total, torch.ones(1, dtype=torch.float64), PartState(shared=shared))
     if reply.memory.own or bool((torch.as_tensor(reply.factor) != 1).any()):
-        raise BadInput(f"fairness = {release.part.name} replies to individual clients, but its statistic is only their "
-                       "total; pass per_client=True to fl.Statistic")
+        raise BadInput(f"fairness = {release.part._title} replies to individual clients, but its statistic is only "
+                       "their total; pass per_client=True to fl.Statistic")
     return reply

@@ -17,7 +17,8 @@ defence = partial(Scenario, baseline_label="Mean", problem="attacks")
 NO_ATTACK = {"attack": None, "local.lr": 0.3}
 attack_on_mean = partial(Scenario, baseline_label="No attack", problem="attacks", shared=NO_ATTACK,
                          expect={"accuracy": "lower"})
-attack_on_median = partial(attack_on_mean, shared=NO_ATTACK | {"aggregate": "fl.median"}, changes={"attack.liars": 0.4})
+attack_on_median = partial(attack_on_mean, shared=NO_ATTACK | {"aggregate": "fl.median"},
+                           changes={"attack.malicious": 0.4})
 
 compression = partial(Scenario, baseline_label="No compression", problem="bytes", shared={"local.lr": 0.3},
                       expect={"bytes_up": "lower", "accuracy": "similar"})

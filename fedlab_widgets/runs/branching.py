@@ -14,7 +14,7 @@ from ..core.errors import BadInput
 from ..core.events import Branched, Checkpointed, Evaluated, Event, Failed, RoundEnded, Started, Stopped, Warned
 from ..core.spec.part import parts_in
 from ..core.threads import one_thread
-from ..core.types import State, Stop, never
+from ..core.types import RunState, Stop, never
 from ..core.user_code.user_objects import UserObject
 from ..engine.carry_over import carried, check_plans, check_settings
 from ..engine.driver import Driver
@@ -69,7 +69,7 @@ class Lineage:
         known = [event for event in self.events if getattr(event, "round", 0) < round]
         return placed(self.experiment(round), known, device=self.device, here=True)
 
-    def state(self, round: int, new: Plan, stop: Stop = never) -> State:
+    def state(self, round: int, new: Plan, stop: Stop = never) -> RunState:
         """The state after a round, for the plan `new`: from a checkpoint if one precedes it, else from the start."""
         points = [event.round for event in branchings(self.events)]
         ended = {event.round: event for event in self.events if isinstance(event, RoundEnded)}
@@ -92,12 +92,10 @@ class Lineage:
                     while state.round < end:
                         *_, last = driver.advance()
                         state, now, then = driver.state, last.fixed(), ended[driver.state.round].fixed()
-                        self.repeated &= all(now[key] == then[key] for key in ("cohort", "update_norm"))
-                        # Earlier versions recorded a method's loss only if `train` returned it.
-                        self.repeated &= then["train_loss"] in (None, now["train_loss"])
+                        self.repeated &= all(now[key] == then[key] for key in ("cohort", "update_norm", "train_loss"))
             return carried(state, plan, new)
 
-    def _checkpoint(self, after: int, until: int, plan: Plan) -> State | None:
+    def _checkpoint(self, after: int, until: int, plan: Plan) -> RunState | None:
         for name in (SNAPSHOT, BEST):
             if (self.folder.path / name).is_file() and after < self.folder.checkpoint_round(name) <= until:
                 state = self.folder.snapshot(begin(plan), name)
@@ -134,7 +132,7 @@ def with_changes(parent: StoredRun, round: int, changes: Mapping[str, Any],
 
 
 def create(lineage: Lineage, round: int, new: Experiment, out: str | Path | None, by: str | None = None,
-           numbered: bool = False, stop: Stop = never, **where: Any) -> tuple[RunFolder, Plan, State, Executor]:
+           numbered: bool = False, stop: Stop = never, **where: Any) -> tuple[RunFolder, Plan, RunState, Executor]:
     """Write a branch's folder, and return what `record` needs. `where` is as in `placed`.
 
     Raises:

@@ -26,7 +26,7 @@ from ..core.layout import Layout
 from ..core.machine import processors
 from ..core.spec.part import parts_in
 from ..core.tensor_file import PIECE
-from ..core.types import State, Stop, never
+from ..core.types import RunState, Stop, never
 from ..core.user_code.user_errors import UserFrames
 from ..core.user_code.user_objects import runs_user_code
 from ..engine.build_world import _rows, forget_worlds, pick_device
@@ -204,7 +204,7 @@ class _Scratch(RunFolder):
             else:
                 (self.path / name).write_bytes(content)
 
-    def keep(self, state: State, layout: Layout, name: str = SNAPSHOT, optional: bool = False) -> bool:
+    def keep(self, state: RunState, layout: Layout, name: str = SNAPSHOT, optional: bool = False) -> bool:
         if (written := super().keep(state, layout, name, optional)) and name == SNAPSHOT:
             self.release(FILES)
         return written

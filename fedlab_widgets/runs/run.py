@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Any, Literal, Never, overload
 import numpy as np
 import torch
 
-from ..compat.privacy_corrections import warn_if_epsilon_was_wrong
 from ..core.errors import BadInput
 from ..core.events import Event, RoundEnded
 from ..core.spec.keywords import refuse_unknown
@@ -30,6 +29,7 @@ from ..engine.execution.executors import Executor
 from ..engine.plan import begin
 from ..experiments.experiment import Experiment
 from ..experiments.path_aliases import our_changes
+from ..stored.privacy_corrections import warn_if_epsilon_was_wrong
 from .preparation import ready, reopened
 from .quick_try import cut, cut_branch
 from .stepping import OnRound, check_callback, run_to_end

@@ -10,17 +10,18 @@ from pathlib import Path
 
 import torch
 
-from ..compat.revisions import ACCOUNTING
 from ..core import kernels
 from ..core.data.persons import samples_per_id
 from ..core.threads import float32_convolutions, float32_products, is_deterministic
 from ..core.user_code.user_objects import code_versions
-from ..core.version import __version__
+from ..core.version import REVISION, __version__
 from ..engine.execution.executors import Executor, fitting
 from ..engine.plan import Plan
 from ..engine.recording.scoring_record import scoring_record
 from ..parts.net.language_model import language_model
 from .store.placement import Settings
+
+ACCOUNTING = 2  # `stored/privacy_corrections.py` checks the epsilon of runs that have not recorded it
 
 
 def settings(plan: Plan, executor: Executor) -> Settings:
@@ -34,7 +35,7 @@ def settings(plan: Plan, executor: Executor) -> Settings:
         **_inputs_and_outputs(plan),
         "code": code_versions(plan.experiment),
         "privacy_accounting": ACCOUNTING,
-        "revision": plan.world.revision,
+        "revision": REVISION,
     }
 
 

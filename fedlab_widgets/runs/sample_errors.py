@@ -16,12 +16,11 @@ from ..core.data.targets import class_scores, evaluation_batch
 from ..core.data.thresholds import with_thresholds
 from ..core.errors import BadInput
 from ..core.threads import one_thread
-from ..core.types import State
+from ..core.types import RunState
 from ..core.user_code.cpu_only import cpu_only
 from ..core.world import World
 from ..disparity.slices import NOT_PRIVATE, SampleErrors, Slices, discover
 from ..engine.build_world import rows_of, split_task
-from ..engine.metrics.evaluation import scored_clients
 from ..engine.plan import Plan
 from ..parts.task.recommendation import Recommendation
 from ..readers.tables.original_columns import original_columns
@@ -97,10 +96,10 @@ def sample_errors(run: StoredRun, on: str | None,
     return SampleErrors(frame, found, METRICS.get(data.kind, "mean loss"), f"{on} samples", optional, NOT_PRIVATE)
 
 
-def _validation_samples(plan: Plan, state: State, personal: bool) -> tuple[Tensor, Tensor]:
+def _validation_samples(plan: Plan, state: RunState, personal: bool) -> tuple[Tensor, Tensor]:
     """Rows of the shards, and the client of each. Clients that share their samples are counted once."""
     shards = plan.world.shards.before_pooling
-    ids = plan.panel[scored_clients(plan, state)] if personal else torch.arange(shards.clients)
+    ids = plan.panel[plan.scored_clients] if personal else torch.arange(shards.clients)
     ids = ids[shards.rows[ids] > shards.train[ids]]
     ids = ids[np.sort(np.unique(shards.offsets[ids].numpy(), return_index=True)[1])]
     rows, place = plan.world.shards.held_out_before_pooling(ids)

@@ -9,7 +9,7 @@ from typing import Never
 from ..core.events import Checkpointed, Evaluated, Event, RoundEnded
 from ..core.spec.keywords import refuse_unknown
 from ..core.threads import on_one_thread, one_thread
-from ..core.types import State, Stop, never
+from ..core.types import RunState, Stop, never
 from ..core.user_code.outside_state import watch
 from ..core.user_code.user_errors import UserFrames
 from ..core.user_code.user_objects import refreshed
@@ -70,7 +70,7 @@ def _events(plan: Plan, executor: Executor, stop: Stop) -> Generator[Event, None
 def record(
     folder: RunFolder,
     plan: Plan,
-    state: State,
+    state: RunState,
     executor: Executor,
     stop: Stop = never,
     known: Sequence[Event] = (),

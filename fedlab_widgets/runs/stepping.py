@@ -17,7 +17,7 @@ from ..core.errors import BadInput
 from ..core.events import Event, Failed, RoundEnded, Started, Stopped, Warned
 from ..core.spec.keywords import refuse_unknown
 from ..core.threads import on_one_thread
-from ..core.types import State, Stop, never
+from ..core.types import RunState, Stop, never
 from ..core.user_code.signatures import accepts
 from ..core.user_code.user_errors import UserFrames, located
 from ..core.user_code.user_objects import refreshed
@@ -92,7 +92,7 @@ def _listed(on_round: Any) -> list[Any]:
     return [] if on_round is None else list(on_round) if isinstance(on_round, (list, tuple)) else [on_round]
 
 
-def run_to_end(folder: RunFolder, plan: Plan, state: State, executor: Executor, stop: Stop, progress: bool | None,
+def run_to_end(folder: RunFolder, plan: Plan, state: RunState, executor: Executor, stop: Stop, progress: bool | None,
                known: list[Event], on_round: OnRound | None) -> None:
     """Record the remaining rounds, calling `on_round` after each."""
     callbacks = _listed(on_round)
@@ -124,7 +124,7 @@ def _status(folder: RunFolder) -> str:
     return "failed"
 
 
-def _results(folder: RunFolder, plan: Plan, state: State, executor: Executor, stop: Stop, progress: bool | None,
+def _results(folder: RunFolder, plan: Plan, state: RunState, executor: Executor, stop: Stop, progress: bool | None,
              known: list[Event], observe: bool, stacklevel: int = 5) -> Generator[RoundResult, None, None]:
     """Run with a progress bar and warnings. Yields each round if `observe`."""
     stopped, warned, seen = False, False, list(known)

@@ -9,9 +9,9 @@ from typing import Any, cast
 import torch
 from torch import Tensor
 
-from ..core.client_table import Table
+from ..core.client_table import ClientTable
 from ..core.data.persons import Persons
-from ..core.types import Memory, State, never
+from ..core.types import PartState, RunState, never
 from ..engine.build_world import world_of
 from ..engine.client_side import train_chunk
 from ..engine.plan import SITE_UPDATES, begin, prepare
@@ -31,8 +31,8 @@ from .questions import asked
 class SiteClient:
     """With the `totals` of an evaluation, the replies of `answer` and `train` are all that leaves in a run."""
 
-    def __init__(self, e: Experiment, name: str, table: SiteTable, revision: int) -> None:
-        task, plan = task_of(e), prepare(e, world_of(e, torch.device("cpu"), revision))
+    def __init__(self, e: Experiment, name: str, table: SiteTable) -> None:
+        task, plan = task_of(e), prepare(e, world_of(e, torch.device("cpu")))
         self.ids, world, shards = torch.tensor([task.clients.index(name)]), plan.world, plan.world.shards
         columns: dict[str, Any] = {"x": torch.from_numpy(table.features(task.scales)).to(world.dtype),
                                    "y": torch.from_numpy(table.y), "group": torch.from_numpy(table.group)}
@@ -51,7 +51,7 @@ class SiteClient:
             shards, self._test_ids = replace(shards, ids=ids[order], site_persons=persons), ids[table.size:]
         self.plan = replace(plan, panel=self.ids, world=replace(world, data=data, shards=shards))
 
-    def state(self, round: int, received: Tensors, own: Tensors) -> State:
+    def state(self, round: int, received: Tensors, own: Tensors) -> RunState:
         """The run's state as the site sees it: what the server sent, and its `own` from `train`."""
         state = begin(self.plan)
         expected = downloads(state) | (thresholds(state, 0) if under("fairness", received) else {})
@@ -61,14 +61,14 @@ class SiteClient:
         for name, rows in own.items():
             _tables(state)[name].scatter(self.ids, rows)
         sent = {name: received[name] for name in expected}
-        memory = {place: each | Memory(shared=under(place, sent)) for place, each in state.memory.items()}
+        memory = {place: each | PartState(shared=under(place, sent)) for place, each in state.memory.items()}
         return replace(state, model=sent["model"], memory=memory, round=round)
 
-    def totals(self, state: State) -> Tensors:
+    def totals(self, state: RunState) -> Tensors:
         """An evaluation, before any noise."""
         return evaluation(self.plan, state, self.plan.logit_offsets(state), self._test_ids)
 
-    def answer(self, step: Step, state: State) -> tuple[Tensors, Tensors]:
+    def answer(self, step: Step, state: RunState) -> tuple[Tensors, Tensors]:
         """The reply to the fairness parts of a step, and the noisy statistics that stay at the site."""
         plan, each, kept = self.plan, [], Tensors()
         if not (parts := asked(plan, step)):
@@ -85,7 +85,7 @@ class SiteClient:
             each.append(torch.zeros_like(values) if part.stays else values)
         return {"answers": torch.cat(each, dim=1)}, kept
 
-    def train(self, state: State, received: Tensors, kept: Tensors) -> tuple[Tensors, Tensors]:
+    def train(self, state: RunState, received: Tensors, kept: Tensors) -> tuple[Tensors, Tensors]:
         """The reply, and the client state after it. `kept` is from `answer`."""
         cohort = replace(self.plan.cohort_of(state, self.ids), round=state.round + 1,
                          versions=torch.tensor([state.round]), told=self._told(state, received, kept))
@@ -104,16 +104,16 @@ class SiteClient:
             reply["buffers"] = self.plan.shared_buffers.take(whole)
         return reply, {name: table.gather(self.ids) for name, table in tables.items() if len(table.ids)}
 
-    def _told(self, state: State, received: Tensors, kept: Tensors) -> Tensor | None:
+    def _told(self, state: RunState, received: Tensors, kept: Tensors) -> Tensor | None:
         """The fairness parts' replies. Those whose statistics stay at the site reply here."""
         world = self.plan.world
         if not (asking := [f for f in world.fairness if f.asks(world)]):
             return None
         given = received["told"].split([f.tells(world) for f in asking], dim=1)
-        return torch.cat([f.reply(world, self._local_answer(f, state, kept), torch.ones(1), Memory()).told
+        return torch.cat([f.reply(world, self._local_answer(f, state, kept), torch.ones(1), PartState()).told
                           if f.stays else told for f, told in zip(asking, given, strict=True)], dim=1)
 
-    def _local_answer(self, part: Fairness, state: State, kept: Tensors) -> Tensor:
+    def _local_answer(self, part: Fairness, state: RunState, kept: Tensors) -> Tensor:
         plan, world = self.plan, self.plan.world
         if (release := release_for(part, world)) is None:
             return part.answer(world, plan.start_models(state, self.ids), self.ids)
@@ -122,12 +122,12 @@ class SiteClient:
         sums = Sums(values, deviation(release, plan), world.protected_counts[self.ids].double())
         return release.statistic.answers(world, sums)
 
-    def weights(self, state: State) -> Tensors:
+    def weights(self, state: RunState) -> Tensors:
         """The `state_dict` of the model that this site predicts with."""
         world, rows = self.plan.predictors(state, self.ids)
         return {name: tensor.clone() for name, tensor in world.module(rows[0]).state_dict().items()}
 
 
-def _tables(state: State) -> dict[str, Table]:
+def _tables(state: RunState) -> dict[str, ClientTable]:
     found = {f"{place}/{name}": table for place, each in state.memory.items() for name, table in each.own.items()}
     return found if state.own is None else found | {"layers": state.own}

@@ -14,11 +14,11 @@ Reply = tuple[Step, int]   # with the number of its round
 
 
 class Costs:
-    """The costs of an experiment for the site `name`, in a run of this `revision`."""
+    """The costs of an experiment for the site `name`."""
 
-    def __init__(self, e: Experiment, name: str, revision: int) -> None:
-        self.experiment, self.revision = e, revision
-        self._counting, self._site = CountPlan.of(e, revision), task_of(e).clients.index(name)
+    def __init__(self, e: Experiment, name: str) -> None:
+        self.experiment = e
+        self._counting, self._site = CountPlan.of(e), task_of(e).clients.index(name)
 
     @property
     def has_ledgers_unit(self) -> bool:

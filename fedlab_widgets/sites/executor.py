@@ -18,7 +18,7 @@ from ..core.federation import Connection
 from ..core.round_state import Round, Write
 from ..core.spec.part import Spec
 from ..core.text import listed
-from ..core.types import Cohort, Payload, State, Stop, Tables
+from ..core.types import Cohort, Payload, RunState, Stop, Tables
 from ..core.world import World
 from ..engine.client_side import ClientResults
 from ..engine.communication import wire
@@ -56,8 +56,8 @@ class OnSites(Executor):
 
     def settled(self, world: World) -> OnSites:
         if not world.task.at_sites or cast(AtSites, world.task).of.sha256 != self._study:
-            raise BadInput(f"task = {world.task.name} is not that of this study's sites; use task=study.task, or omit "
-                           "the executor for a simulation")
+            raise BadInput(f"task = {world.task._title} is not that of this study's sites; use task=study.task, or "
+                           "omit the executor for a simulation")
         if (absent := cast(AtSites, world.task).of.left_out) and not self._patience.minimum:
             raise BadInput(f"the task lacks {listed(absent)}, whose counts have not arrived; take study.task again "
                            f"once all sites are connected, or train with study.executor(minimum={world.clients})")
@@ -110,7 +110,7 @@ class OnSites(Executor):
         self._waited, self._notes = 0.0, {}
         return events
 
-    def measure(self, plan: Plan, state: State, stop: Stop) -> Tables:
+    def measure(self, plan: Plan, state: RunState, stop: Stop) -> Tables:
         e, world = plan.experiment, plan.world
         steps: dict[int, tuple[Step, ...]] = dict.fromkeys(range(world.clients), ("evaluate",))
         # The same trip begins the next round, unless early stopping could waste the privacy that it costs.
@@ -131,7 +131,7 @@ class OnSites(Executor):
             raise Absent(torch.tensor([i in replied for i in ids]))
         return [self._replies[i, step] for i in ids]
 
-    def _ask(self, plan: Plan, state: State, steps: Mapping[int, tuple[Step, ...]], extras: Mapping[int, Tensors],
+    def _ask(self, plan: Plan, state: RunState, steps: Mapping[int, tuple[Step, ...]], extras: Mapping[int, Tensors],
              stop: Stop) -> list[int]:
         if not self._accepted:   # a run that cannot start must cost no site anything
             self._roster.experiment = experiment_id(as_sent(plan.experiment))
@@ -139,7 +139,7 @@ class OnSites(Executor):
             self._accepted, self._waited, self._notes = True, 0.0, {}
         return self._trip(plan, state, steps, extras, stop)
 
-    def _trip(self, plan: Plan, state: State, steps: Mapping[int, tuple[Step, ...]], extras: Mapping[int, Tensors],
+    def _trip(self, plan: Plan, state: RunState, steps: Mapping[int, tuple[Step, ...]], extras: Mapping[int, Tensors],
               stop: Stop) -> list[int]:
         names, began = plan.world.data.client_names, time.perf_counter()
         questions = {names[i]: self._question(plan, state, i, steps[i], extras.get(i, {})) for i in steps}
@@ -158,10 +158,9 @@ class OnSites(Executor):
                                      for name in questions if name not in replied)
         return [*map(names.index, replied)]
 
-    def _question(self, plan: Plan, state: State, site: int, steps: tuple[Step, ...], extras: Tensors) -> Question:
+    def _question(self, plan: Plan, state: RunState, site: int, steps: tuple[Step, ...], extras: Tensors) -> Question:
         parent = int(state.memory[SITE_UPDATES[0]].own[SITE_UPDATES[1]].gather(torch.tensor([site])))
-        request = Request(steps=steps, experiment=as_sent(plan.experiment).to_json(), round=state.round, parent=parent,
-                          revision=plan.world.revision)
+        request = Request(steps=steps, experiment=as_sent(plan.experiment).to_json(), round=state.round, parent=parent)
         tensors = {} if "consent" in steps else downloads(state) | extras
         keys = {step: request.key(step, tensors) for step in steps}
 
@@ -184,7 +183,7 @@ def _buffers(plan: Plan, reply: Tensors) -> Tensor | None:
     return layout.buffer_columns(("*",)).take(plan.shared_buffers.put(reply["buffers"])) if layout.buffers else None
 
 
-def _checked(plan: Plan, state: State, step: Step, reply: Tensors) -> Tensors:
+def _checked(plan: Plan, state: RunState, step: Step, reply: Tensors) -> Tensors:
     """Raises if a reply has the wrong form, so that one faulty site does not end the run."""
     e, world, found = plan.experiment, plan.world, dict(reply)
     shapes: dict[str, tuple[int, ...]] = {}

@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from ..core.types import State
+from ..core.types import RunState
 from ..core.user_code.user_objects import runs_user_code
 from ..engine.metrics.scoring import positive_classes
 from ..engine.plan import Plan
@@ -20,7 +20,7 @@ from ..runs.privacy.privacy_guarantees import privacy_guarantees
 from .messages import experiment_id, task_of
 
 
-def export(plan: Plan, state: State, table: SiteTable, folder: Path) -> None:
+def export(plan: Plan, state: RunState, table: SiteTable, folder: Path) -> None:
     """Write the model that the one site in `plan.panel` was evaluated with. It replaces that of an earlier round."""
     e, task, data = plan.experiment, task_of(plan.experiment), plan.world.data
     (world, rows), offsets = plan.predictors(state, plan.panel), plan.logit_offsets(state)

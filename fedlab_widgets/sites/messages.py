@@ -11,15 +11,16 @@ from pydantic import BaseModel, Field
 from safetensors import SafetensorError
 from safetensors.torch import load, save
 
-from ..compat.revisions import REVISION, SITE_FORMAT, Change
-from ..core.types import State
+from ..core.types import RunState
 from ..core.version import __version__
 from ..engine.site_counts.named_tensors import Tensors, prefixed
 from ..experiments.experiment import Experiment
 from ..parts.fairness.post_processing import OFFSETS
 from ..parts.task.site_tables import SiteTables
+from ..stored.migration import in_first_schema
 
 MAX_BYTES = 2**28
+SITE_FORMAT = "0.7.0"   # in the keys of a site's stored replies, so that an upgrade makes it pay for no round twice
 # "initial", "answer" and "final" are for fairness parts: before the first round, in each, and after the last.
 Step = Literal["describe", "consent", "initial", "answer", "train", "final", "evaluate"]
 # A site reports only the key, because the text of an error could contain its data.
@@ -49,11 +50,11 @@ class Request(BaseModel, frozen=True, extra="forbid"):
     experiment: str = Field("", max_length=2**20)
     round: int = Field(0, ge=0)    # completed so far
     parent: int = Field(0, ge=0)   # the key of the site's last update that the server used
-    revision: int = Field(REVISION, ge=Change.REAL_SITES.revision, le=REVISION)   # that the run began with
 
     def key(self, step: Step, tensors: Tensors) -> int:
         """Names one step's reply, and the client state after it. Equal requests get the stored reply."""
-        header = self.model_dump(exclude={"revision"}) | {"steps": step, "release": SITE_FORMAT}
+        experiment = in_first_schema(self.experiment)
+        header = self.model_dump() | {"steps": step, "release": SITE_FORMAT, "experiment": experiment}
         return int.from_bytes(hashlib.sha256(pack(header, tensors)).digest()[:8]) >> 1
 
 
@@ -63,7 +64,7 @@ def task_of(e: Experiment) -> SiteTables:
 
 def experiment_id(e: Experiment) -> str:
     """What the coordinator and every site call an experiment, short enough to compare by phone."""
-    whole = digest(SITE_FORMAT, e.to_json())
+    whole = digest(SITE_FORMAT, in_first_schema(e.to_json()))
     return "-".join(whole[at:at + 4] for at in range(0, 16, 4))
 
 
@@ -86,13 +87,13 @@ def unpack(message: bytes) -> tuple[dict[str, Any], Tensors]:
         raise ValueError(f"not a safetensors file with a JSON header: {error}") from None
 
 
-def downloads(state: State) -> Tensors:
+def downloads(state: RunState) -> Tensors:
     """The part of the server's state that a client gets."""
     return {"model": state.model, **prefixed("local", state.memory["local"].sent),
             **prefixed("encode", state.memory["encode"].sent)}
 
 
-def thresholds(state: State, site: int) -> Tensors:
+def thresholds(state: RunState, site: int) -> Tensors:
     """What a site also gets for an evaluation: its own decision thresholds, if a fairness part sets any."""
     shared = state.memory["fairness"].shared
     return prefixed("fairness", {name: rows[site:site + 1] for name, rows in shared.items() if name.endswith(OFFSETS)})

@@ -18,7 +18,7 @@ def asked(plan: Plan, step: Step) -> list[tuple[Fairness, Release | None]]:
     if plan.experiment.is_private:
         return [(release.part, release) for release in world.releases if STEPS[release.demand.timing] == step]
     if step == "final":
-        return [(part, None) for part in world.fairness if part.decides]
+        return [(part, None) for part in world.fairness if part.post_processes]
     return [(part, None) for part in world.fairness if step == "answer" and part.asks(world)]
 
 
@@ -28,7 +28,7 @@ def widths(plan: Plan, step: Step) -> list[int]:
     for part, release in asked(plan, step):
         if release:
             found.append(width(release.statistic, world))
-        elif part.decides:
+        elif part.post_processes:
             model = world.layout.flatten(world.net, world.dtype, world.device)[None]
             found.append(part.answer(world.for_trial(), model, plan.panel[:1]).shape[1])
         else:

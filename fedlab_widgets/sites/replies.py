@@ -11,6 +11,7 @@ from safetensors import safe_open
 from ..core.files import write_whole
 from ..engine.site_counts.named_tensors import Tensors, prefixed, under
 from ..experiments.experiment import Experiment
+from ..stored.migration import in_first_schema
 from .messages import Refusal, Step, digest, experiment_id, pack, unpack
 
 
@@ -19,7 +20,7 @@ class Replies:
 
     def __init__(self, site: Path, data_sha256: str, e: Experiment) -> None:
         def folder(ignored: Any) -> Path:
-            return site / "replies" / digest(data_sha256, e.model_dump_json(exclude=ignored))
+            return site / "replies" / digest(data_sha256, in_first_schema(e.model_dump_json(exclude=ignored)))
 
         self._folder, self._id = folder({"rounds"}), experiment_id(e)
         # Extending a private run sets `budget_rounds`.

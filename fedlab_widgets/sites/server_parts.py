@@ -10,8 +10,8 @@ from ..experiments.experiment import Experiment
 from ..experiments.paths import paths_of
 from ..experiments.supplied import display_name
 from ..parts.aggregate.mean import Mean
-from ..parts.schedule.samplers import Full
-from ..parts.server.apply import Apply
+from ..parts.schedule.samplers import AllClients
+from ..parts.server.apply import ServerSGD
 from ..parts.task.site_parts import stays_on_server
 from .messages import digest
 
@@ -35,7 +35,7 @@ def as_sent(e: Experiment) -> Experiment:
     if runs_user_code(e.aggregate):
         changes["aggregate"] = Mean(weights="uniform" if e.aggregate.equal_weights else "samples")
     if runs_user_code(e.server):
-        changes["server"] = Apply()
+        changes["server"] = ServerSGD()
     if runs_user_code(e.schedule):
-        changes["schedule"] = e.schedule.model_copy(update={"sampler": Full()})
+        changes["schedule"] = e.schedule.model_copy(update={"sampler": AllClients()})
     return e.model_copy(update=changes)

@@ -12,14 +12,13 @@ from typing import Any
 
 from safetensors.torch import save
 
-from ..compat.revisions import Change
 from ..core.errors import BadInput
 from ..core.files import write_whole
 from ..core.spec.auto import AUTO
 from ..core.spec.part import parts_in
 from ..core.spec.problem import refuse
 from ..core.threads import one_thread
-from ..core.types import State
+from ..core.types import RunState
 from ..core.user_code.user_objects import UserObject
 from ..core.version import __version__
 from ..engine.build_world import trains_privately
@@ -70,7 +69,7 @@ class Worker:
         self.site, self.table, self._say = site, site.table(), say
         self._client: SiteClient | None = None
         self._costs: Costs | None = None
-        self._unexported: tuple[Plan, State] | None = None
+        self._unexported: tuple[Plan, RunState] | None = None
         self._approve_all, self._last = approve_all, ""
 
     def __call__(self, message: bytes) -> bytes:
@@ -126,7 +125,7 @@ class Worker:
         if self._client is None:
             for file in self._model_files(e):   # only now is the operator's file run
                 ModelFile.of(file)
-            self._client = SiteClient(e, self.site.member.name, self.table, request.revision)
+            self._client = SiteClient(e, self.site.member.name, self.table)
         reply: Tensors = {}
         for step in (step for step in request.steps if step != "consent"):
             reply |= prefixed(step, self._step(self._client, costs, step, request, received))
@@ -134,15 +133,13 @@ class Worker:
 
     def _approval(self, costs: Costs) -> str:
         """The name of an approval. It holds for this site's data only, and for the cost that the operator saw."""
-        e = costs.experiment
-        noise = [costs.revision] if e.is_private and Change.PER_CLIENT_NOISE.applies_to(costs.revision) else []
-        return digest(__version__, self.table.sha256, e.to_json(), *noise)
+        return digest(__version__, self.table.sha256, costs.experiment.to_json())
 
     def _accepted(self, e: Experiment, request: Request) -> Costs:
         """The costs of an approved experiment. The operator is asked only about one that the site could finish."""
         self._require_own_data(e)
-        if self._costs is None or (self._costs.experiment, self._costs.revision) != (e, request.revision):
-            self._costs, self._client = Costs(e, self.site.member.name, request.revision), None
+        if self._costs is None or self._costs.experiment != e:
+            self._costs, self._client = Costs(e, self.site.member.name), None
         site, costs, name = self.site, self._costs, self._approval(self._costs)
         if site.member.epsilon and not trains_privately(e):
             raise Refusal("budget", "the experiment does not use DP-SGD")
@@ -216,7 +213,7 @@ class Worker:
             self._keep_model(client, costs, state)
         return under("reply", unpack(file.read_bytes())[1])
 
-    def _keep_model(self, client: SiteClient, costs: Costs, state: State) -> None:
+    def _keep_model(self, client: SiteClient, costs: Costs, state: RunState) -> None:
         e, self._unexported = costs.experiment, (client.plan, state)
         write_whole(self.site.folder / "models" / f"{self._approval(costs)}.safetensors", [save(client.weights(state))])
         if state.round == e.rounds or e.evaluate.monitored:   # otherwise it can wait until the reply has left

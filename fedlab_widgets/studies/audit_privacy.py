@@ -14,7 +14,6 @@ from torch import Tensor
 
 from ..core.errors import BadInput
 from ..core.random.rng import seeded
-from ..core.spec.message_names import with_public_names
 from ..core.threads import one_thread
 from ..core.types import VALUES
 from ..core.world import seed_of
@@ -112,7 +111,7 @@ def audit_privacy(experiment: Experiment) -> PrivacyAudit:
     """
     plan, _ = ready(e := cut(experiment), None, "cpu")
     for problem in _incompatibilities(plan):
-        raise BadInput(with_public_names(problem))
+        raise BadInput(problem)
     claim = stated = PrivacyRecord(e).of_training()
     scores: Scores = central_scores if e.privatise is None or e.privatise.central else local_scores
     if e.local.protected_unit:
@@ -186,24 +185,24 @@ def _incompatibilities(plan: Plan) -> Iterator[str]:
     """Why canaries would say nothing about what the experiment promises."""
     e = plan.experiment
     if e.local.protected_unit and e.privatise is not None:
-        yield f"local = {e.local.name} and privatise = {e.privatise.name} each have an epsilon; audit one at a time"
+        yield f"local = {e.local._title} and privatise = {e.privatise._title} each have an epsilon; audit one at a time"
     if e.local.protected_unit not in ("", "sample") or plan.local_training is not e.local:
-        yield f"local = {e.local.name} sends no updates that hide samples or clients; audit FedAvg with DP-SGD"
+        yield f"local = {e.local._title} sends no updates that hide samples or clients; audit FedAvg with DP-SGD"
     for reading in () if e.privatise or e.local.protected_unit else e.evaluate.readings:
         if reading.protected_unit:
             yield (
-                f"evaluate.readings: the epsilon of {reading.name} protects the evaluation tables, but the audit tests "
-                "the model; unset it, or set privatise to 'gaussian'"
+                f"evaluate.readings: the epsilon of {reading._title} protects the evaluation tables, but the audit "
+                "tests the model; unset it, or set privatise to 'CentralDP'"
             )
     if not plan.space.kinds <= VALUES:
         yield (
-            f"local = {e.local.name} sends {' and '.join(sorted(plan.space.kinds))}, but the audit requires "
+            f"local = {e.local._title} sends {' and '.join(sorted(plan.space.kinds))}, but the audit requires "
             "real-valued updates; choose another method, such as the recipe 'dp-fedavg'"
         )
-    if e.local.replies(plan.world):
+    if e.local._server_trains_on_uploads:
         yield (
-            f"local = {e.local.name} sends data for the server to train on, but the audit requires updates that are "
+            f"local = {e.local._title} sends data for the server to train on, but the audit requires updates that are "
             "summed; choose another method, such as the recipe 'fedmd'"
         )
     if not e.local.protected_unit and plan.space.blocks[0].width < 2:
-        yield f"net = {e.net.name} transmits fewer than two parameters; choose a larger model"
+        yield f"net = {e.net._title} transmits fewer than two parameters; choose a larger model"

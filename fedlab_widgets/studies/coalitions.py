@@ -15,7 +15,6 @@ import torch
 from ..core.data.headline import Headline
 from ..core.errors import BadInput, DiskProblem
 from ..core.events import Evaluated, Failed, Stopped
-from ..core.spec.aliases import public_name
 from ..core.threads import one_thread
 from ..core.types import Interrupted, Stop
 from ..core.user_code.fingerprint import fingerprint
@@ -50,7 +49,7 @@ class Coalitions:
                  executor: Executor | None, device: str | None):
         self.plan, settled = ready(e, executor, device)
         if "clients" not in type(e.schedule).model_fields:
-            raise BadInput(f"schedule = {public_name(type(e.schedule))} selects its own clients, so it cannot train a "
+            raise BadInput(f"schedule = {e.schedule._title} selects its own clients, so it cannot train a "
                            "given coalition; use schedule=fl.Synchronous()")
         self.executor, self.device, self.players = executor, device, self.plan.world.eligible
         with one_thread():
@@ -65,7 +64,7 @@ class Coalitions:
         self.values: dict[Coalition, float | None] = {(): initial[self.metric.column]}
 
         # A fraction of malicious clients would be drawn anew from each coalition.
-        changes: dict = {"attack.liars": tuple(self.plan.liars.tolist())} if e.attack is not None else {}
+        changes: dict = {"attack.malicious": tuple(self.plan.liars.tolist())} if e.attack is not None else {}
         if not e.evaluate.monitored:
             changes["evaluate.every"] = e.rounds
             if self.metric.column in Accuracy().read(tables):

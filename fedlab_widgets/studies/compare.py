@@ -32,6 +32,7 @@ from ..runs.run import Run
 from ..runs.store.lineage import with_branches
 from ..runs.store.run_folder import SPEC
 from ..runs.store.stored_run import StoredRun
+from ..stored.migration import migrated
 
 if TYPE_CHECKING:
     from .comparison_figure import ComparisonFigure
@@ -184,7 +185,7 @@ def _spec(run: Run) -> dict[str, Any]:
     try:
         return run.experiment.model_dump(mode="json")
     except BadInput:   # its class is not defined in this process
-        return json.loads((run.path / SPEC).read_bytes())
+        return migrated(json.loads((run.path / SPEC).read_bytes()))
 
 
 def _named(runs: Mapping[str, Run] | Iterable[Run]) -> dict[str, Run]:

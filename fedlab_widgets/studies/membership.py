@@ -11,7 +11,6 @@ from torch import Tensor
 from ..core.data.client_data import Shards
 from ..core.errors import BadInput
 from ..core.events import Failed
-from ..core.spec.message_names import with_public_names
 from ..core.threads import one_thread
 from ..engine.build_world import rows_of, split_task
 from ..engine.loop import rounds
@@ -137,21 +136,21 @@ def _numbers(plan: Plan) -> Tensor:
         raise BadInput("Membership inference compares training with validation samples, and the task has validation = "
                        "0; set it above 0")
     if not isinstance(e.task, Classification):
-        raise BadInput(f"task = {e.task.name} has no class labels to compute a confidence for; choose another, such as "
-                       "'digits'")
+        raise BadInput(f"task = {e.task._title} has no class labels to compute a confidence for; choose another, such "
+                       "as 'digits'")
     if e.own_models:
-        raise BadInput(with_public_names(
-            f"distribute = {e.distribute.name} with personalise = {e.personalise and e.personalise.name} gives clients "
-            "personalised models, but the attack targets a global model; set them to 'broadcast' and 'none'"))
+        raise BadInput(
+            f"distribute = {e.distribute._title} with personalise = {e.personalise and e.personalise._title} gives "
+            "clients personalised models, but the attack targets a global model; set them to 'broadcast' and 'none'")
     if e.net.public_rows:
-        raise BadInput(f"net = {e.net.name} is pretrained on public samples that differ between runs; choose net=mlp")
+        raise BadInput(f"net = {e.net._title} is pretrained on public samples that differ between runs; choose net=mlp")
     data = rows_of(split_task(e))
     owner = owners_of(e.partition, data, world.keys("partition", 0, 0))
     numbers = Shards.of(replace(data, x=torch.arange(len(data.y))), owner, world.clients, world.seed,
                         e.partition.holdings(data)).x
     if not all(torch.equal(known[numbers].to(held), held) for known, held in (
             (data.x, world.data.x), (data.y, world.data.y))):
-        raise BadInput(f"partition = {e.partition.name} transforms samples differently in every run; choose one that "
+        raise BadInput(f"partition = {e.partition._title} transforms samples differently in every run; choose one that "
                        "only assigns them to clients, such as 'iid'")
     return numbers
 

@@ -120,7 +120,7 @@ class PrivacyTradeoff:
         self.data = pd.DataFrame(rows, columns=[*AXES, "seed", self.metric.name, "gap"])
 
     def __repr__(self) -> str:
-        parts = " and ".join(part.name for part in (self.design.mechanism, *self.design.mitigations))
+        parts = " and ".join(part._title for part in (self.design.mechanism, *self.design.mitigations))
         return f"<PrivacyTradeoff of {parts}: {len(self.sweep.data)} runs in {self.sweep.path}>"
 
     def _repr_html_(self) -> str:

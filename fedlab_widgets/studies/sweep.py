@@ -14,7 +14,6 @@ from numbers import Integral
 from pathlib import Path
 from typing import Any, Never
 
-from ..compat.sweep_versions import version_warnings
 from ..core.errors import BadInput, DiskProblem
 from ..core.events import Event, Failed
 from ..core.notes import Note
@@ -121,8 +120,6 @@ def run_sweep(grid: Grid, search: Search | None, progress: bool | None, read: Re
         for text in failure_warnings(rows, grid.axes):
             warnings.warn(text, stacklevel=3)
         found = grid.manifest.opened(grid.path, grid.experiment) if grid.shard else grid.found(rows)
-        for text in version_warnings(found.notes):
-            warnings.warn(text, stacklevel=3)
         if not found.missing and any(map(custom_parts, grid.cells.values())):
             with suppress(Exception):   # a part that cannot describe itself must not cost the results
                 announce(untuned, search, grid, found.methods_text())

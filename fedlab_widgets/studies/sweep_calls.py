@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from ..runs.store.stale import has_other_code
+from ..stored.migration import migrated
 from .sweep_manifest import Combination, Manifest, flattened
 from .sweep_table import Names
 
@@ -74,6 +75,6 @@ def _comparable(one: Manifest, other: Manifest) -> bool:
     """Whether two calls vary the same axes of one experiment. Another version may store further fields."""
     if [*one.axes] != [*other.axes]:
         return False
-    first, second = (flattened(json.loads(call.experiment)) for call in (one, other))
+    first, second = (flattened(migrated(json.loads(call.experiment))) for call in (one, other))
     same_words = bool(one.shared) and one.shared == other.shared
     return first == second or same_words and all(first[path] == second[path] for path in first.keys() & second)

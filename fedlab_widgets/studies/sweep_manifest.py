@@ -12,7 +12,6 @@ from typing import Any, Literal, NamedTuple
 
 from pydantic import BaseModel, Field, ValidationError
 
-from ..compat.sweep_versions import MIXED, ORIGIN, version_marks
 from ..core.data.headline import Headline
 from ..core.errors import BadInput
 from ..core.spec.guarantee import with_trust
@@ -24,6 +23,8 @@ from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.run import MANIFEST, Run
 from ..runs.store.folder_lock import despite_stale_handles
 from ..runs.store.run_folder import EVENTS, SPEC
+from ..stored.migration import migrated_manifest
+from ..stored.sweep_versions import MIXED, ORIGIN, version_marks
 from .compare import SELECTED_MODELS
 from .sweep_automatic import automatic_notes, differing_values, mechanism_notes
 from .sweep_methods import METHOD
@@ -72,7 +73,8 @@ class Manifest(BaseModel):
     def read(cls, folder: Path) -> Manifest | None:
         """The manifest of a folder, if it has one. Raises BadInput."""
         try:
-            found = cls.model_validate(json.loads(despite_stale_handles((folder / MANIFEST).read_bytes)))
+            content = json.loads(despite_stale_handles((folder / MANIFEST).read_bytes))
+            found = cls.model_validate(migrated_manifest(content))
             names = [each.names for each in found.combinations]
             if names != [*itertools.product(*found.axes.values())] or {*map(len, found.tuned.values())} - {len(names)}:
                 raise ValueError("its combinations do not match its axes")

@@ -19,7 +19,7 @@ from ..experiments.supplied import is_supplied
 from ..runs.comparison.changes import Cause, outermost, setting_changes
 
 NOUNS = {"local": "optimiser", "schedule": "client schedule", "net": "model"}
-MAIN_FIELDS = ("lr", "epsilon", "noise_multiplier", "liars", "scale")   # stated even at their defaults
+MAIN_FIELDS = ("lr", "epsilon", "noise_multiplier", "malicious", "scale")   # stated even at their defaults
 
 
 class Mark(NamedTuple):

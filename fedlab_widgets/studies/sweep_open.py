@@ -10,7 +10,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from ..compat.sweep_versions import version_warnings
 from ..core.errors import BadInput
 from ..experiments.experiment import Experiment
 from ..experiments.labels import method_label
@@ -18,6 +17,8 @@ from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.report.run_metrics import guarantee, headlines
 from ..runs.run import MANIFEST, Run
 from ..runs.store.stale import specs_below
+from ..stored.migration import FORMER_KEYS, migrated
+from ..stored.sweep_versions import version_warnings
 from .failures import failure_warnings
 from .sweep_calls import with_earlier_calls
 from .sweep_grid import slug
@@ -73,7 +74,8 @@ def _inferred(path: Path) -> Manifest:
             tuned = "=" in names[-1] and any(folder.is_dir() for folder in trials)
             names, choice = (names[:-1], names[-1]) if tuned else (names, "")
             with suppress(ValueError):   # a damaged spec
-                specs[names], files[names], chosen[names] = flattened(json.loads(file.read_bytes())), file, choice
+                specs[names] = flattened(migrated(json.loads(file.read_bytes())))
+                files[names], chosen[names] = file, choice
                 seeds.add(int(file.parent.name.removeprefix("seed-")))
     if len(depths := {*map(len, files)}) != 1 or any(path.glob(f"*/{MANIFEST}")):
         raise BadInput(f"{path} has neither {MANIFEST} nor the runs of one sweep; pass the out of fl.sweep")
@@ -104,7 +106,12 @@ def _axis(specs: dict[Names, dict[str, Any]], level: int) -> tuple[str, dict[str
     methods = {slug(label := method_label(spec.get("name", ""))): label for spec in first.values()}
     if "name" in varied or methods.keys() == first.keys():
         return METHOD, {name: methods.get(name, name) for name in first}
-    labels = {path: {slug(label := str(spec.get(path)).replace("_", " ").replace("None", "none")): label
-                     for spec in first.values()} for path in varied or paths}
+    labels = {path: {slug(label := _former_name(spec.get(path))): label for spec in first.values()}
+              for path in varied or paths}
     axis = next((path for path in labels if labels[path].keys() == first.keys()), min(varied, key=len, default=""))
     return axis, {name: labels.get(axis, {}).get(name, name) for name in first}
+
+
+def _former_name(value: Any) -> str:
+    """What the versions without a manifest called a value of an axis."""
+    return FORMER_KEYS.get(str(value), str(value)).replace("_", " ").replace("None", "none")

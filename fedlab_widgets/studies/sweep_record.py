@@ -12,10 +12,9 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from ..compat.full_text import full_text
-from ..compat.sweep_versions import ORIGIN, Origin
 from ..core.errors import BadInput
 from ..core.notes import Note
+from ..core.spec.full_text import full_text
 from ..core.spec.guarantee import NOT_THE_MODEL, ONLY_SHARED, WITHOUT_NOISE, Caveat, Guarantee
 from ..drawing.chart import last_of
 from ..runs.notices import Notices, is_note
@@ -23,6 +22,7 @@ from ..runs.privacy.privacy_guarantees import guarantee_notes, guarantees_of
 from ..runs.report.run_metrics import NO_METRICS, TOTALS, Metric, _curves, curve, final_values, guarantee
 from ..runs.run import Run
 from ..runs.store.folder_lock import write_shared
+from ..stored.sweep_versions import ORIGIN, Origin
 from .compare import Comparison
 
 Read = Callable[[Run], Mapping[str, float]]   # more metrics of a finished run

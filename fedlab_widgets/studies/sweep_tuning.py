@@ -12,7 +12,6 @@ from numbers import Real
 from statistics import fmean
 from typing import TYPE_CHECKING, Any
 
-from ..compat.sweep_versions import version_marks
 from ..core.errors import BadInput
 from ..core.spec.part import parts_in
 from ..core.text import listed
@@ -31,6 +30,7 @@ from .failures import failure_warnings
 from .run_scores import run_scores, scored
 from .sweep_methods import METHOD, lacking
 from .sweep_record import Read
+from .sweep_rows import blaming, up_to_date
 from .sweep_table import Names, counts_text
 from .tune import NOT_COVERED, SEEDS, excludes_clients, for_trial, require_validation, separate_seeds, trial_seeds
 
@@ -41,9 +41,8 @@ if TYPE_CHECKING:
     from .sweep_results import Sweep
 
 CANDIDATE, EDGE = "candidate", "†"
-FOLDER, TRIALS = "tuning", "tuning/trials"   # earlier versions put their trials, with one seed, into FOLDER itself
-SELECTING = f"{TRIALS}/early-stopping"   # apart from those of earlier versions, which trained for all rounds
-AVERAGING = f"{TRIALS}/last-rounds"   # apart from those of earlier versions, which evaluated only the last round
+FOLDER, TRIALS = "tuning", "tuning/trials"   # stored sweeps may have their trials directly in either
+AVERAGING = f"{TRIALS}/last-rounds"
 SCORED_ROUNDS, SCORED_SHARE = 5, 0.25   # a trial's last rounds, but at most this share: more would reward a fast start
 TUNABLE = ("net", "schedule", "distribute", "fairness", "local", "personalise", "encode", "privatise", "aggregate",
            "server", METHOD)
@@ -101,22 +100,18 @@ class Search:
         grid: Their runs, with the candidate's name as a last axis.
         values: The values of each tuned path, by name.
         candidates: For each cell of `grid`, the names of its values by path. A method has only its own settings.
-        folder: Where they lie inside the sweep's.
         partly_eligible: The trials in which some clients may not take part.
-        as_earlier: Whether this is a search that an earlier version began.
     """
 
     grid: Grid
     values: Mapping[str, Mapping[str, Any]]
     candidates: Mapping[Names, Mapping[str, str]]
-    folder: str
     partly_eligible: frozenset[Names]
-    as_earlier: bool
 
     @classmethod
     def of(cls, grid: Grid, tune: Mapping[str, Any] | None, seeds: int | None = None) -> Search | None:
         """The trials for `sweep(tune=, tune_seeds=)`, if any. Raises BadInput for one that cannot run."""
-        from .sweep_grid import MOST, blaming, by_name, up_to_date  # which imports this module
+        from .sweep_grid import MOST, by_name  # which imports this module
 
         numbers = trial_seeds(grid.experiment, SEEDS if seeds is None else seeds)
         if not tune:
@@ -131,16 +126,13 @@ class Search:
         options = {names: [dict(zip(paths, each, strict=True))
                            for each in itertools.product(*(values[p] for p in paths))]
                    for names in grid.cells if (paths := [path for path in tune if names not in without[path]])}
-        begun = any(each.is_dir() and each != grid.path / TRIALS for each in (grid.path / FOLDER).glob("*"))
-        as_earlier = begun and seeds is None
-        averages = not begun and all(each == grid.path / AVERAGING for each in (grid.path / TRIALS).glob("[!.]*"))
         cells, candidates, partly_eligible = {}, {}, set()
         for names, own in options.items():
             for candidate in own:
                 trial = (*names, " ".join(map("=".join, candidate.items())))
                 with blaming(trial):
                     tried = grid.cells[names].changed(**{path: values[path][name] for path, name in candidate.items()})
-                    cells[trial] = up_to_date(cls.trial_of(tried, select=not begun))
+                    cells[trial] = up_to_date(cls.trial_of(tried, select=True))
                 candidates[trial] = candidate
         for trial, cell in cells.items():
             with blaming(trial):
@@ -149,15 +141,13 @@ class Search:
             if excludes_clients(plan):
                 partly_eligible.add(trial)
                 cells[trial] = cell = cls.trial_of(cell, select=False)   # excluded clients would have a say
-                if not begun and len(plan.panel) < (clients := plan.world.clients):   # enough must remain to rank on
+                if len(plan.panel) < (clients := plan.world.clients):   # enough must remain to rank on
                     wider = math.ceil(len(plan.panel) * clients / len(plan.world.eligible))
                     cells[trial] = cell.changed(**{"evaluate.clients": min(wider, 100_000)})
-        cells = {trial: cls.with_last_rounds(cell) if averages else cell for trial, cell in cells.items()}
-        trials = replace(grid, axes=grid.axes | {CANDIDATE: ()}, seeds=numbers[:1] if as_earlier else numbers,
+        cells = {trial: cls.with_last_rounds(cell) for trial, cell in cells.items()}
+        trials = replace(grid, axes=grid.axes | {CANDIDATE: ()}, seeds=numbers,
                          cells=cells, own=frozenset(trial for trial in cells if trial[:-1] in grid.own))
-        folder = SELECTING if any(selects_model(cell.evaluate) for cell in cells.values()) else TRIALS
-        folder = AVERAGING if averages else folder
-        return cls(trials, values, candidates, FOLDER if begun else folder, frozenset(partly_eligible), as_earlier)
+        return cls(trials, values, candidates, frozenset(partly_eligible))
 
     @staticmethod
     def trial_of(e: Experiment, select: bool) -> Experiment:
@@ -179,7 +169,7 @@ class Search:
 
     def trials(self, grid: Grid) -> Grid:
         """The runs to train first, inside the folder of the sweep `grid`."""
-        return replace(self.grid, path=grid.path / self.folder)
+        return replace(self.grid, path=grid.path / AVERAGING)
 
     def applied(self, grid: Grid, rows: list[dict[str, Any]]) -> Grid:
         """The sweep `grid` with the best candidates, given the rows of all runs of `trials`."""
@@ -187,9 +177,6 @@ class Search:
         chosen = {names: self.settings(trial) for names, trial in best.items()}
         values = {path: {names: each.get(path) for names, each in chosen.items()} for path in self.values}
         doubts = (*failure_warnings(rows, self.grid.axes), *self.doubts(best))
-        if any(version_marks(rows)):
-            doubts = (*doubts, "Some tuning trials have an earlier version's definitions or split, unlike the others. "
-                      "Choose a new folder for out to train all alike")
         return replace(grid, cells={names: cell.changed(**chosen.get(names, {})) for names, cell in grid.cells.items()},
                        tuned=Choices(best, values, table, doubts),
                        notes=(*grid.notes, *self.notes(best, grid.cells, table))).refreshed()
@@ -212,14 +199,14 @@ class Search:
         if row["status"] != "finished":
             return row.get(PERSONAL, math.nan)
         cell, path = trials.cells[trial], trials.path / row["folder"]
-        is_averaged = self.folder == AVERAGING and cell.evaluate.start > 1 and not selects_model(cell.evaluate)
+        is_averaged = cell.evaluate.start > 1 and not selects_model(cell.evaluate)
         if trial not in self.partly_eligible:
             return run_scores(Run(path), [PERSONAL])[scored(PERSONAL)] if is_averaged else row.get(PERSONAL, math.nan)
         folder = RunFolder.open(path)
         plan, state, _ = reopened(folder, folder.events(), trials.executor, trials.device, here=True,
                                   experiment=cell.changed(seed=row["seed"]))
         by_round = [*client_history(folder.events()).values()] if is_averaged else []
-        if not by_round:   # earlier versions' events leave out the clients' values if there are many classes
+        if not by_round:   # only the final model counts
             with one_thread():
                 tables = measure(plan, state)
             values = tables.by_client or accuracies(tables.counts.numpy())
@@ -242,13 +229,10 @@ class Search:
         return best, data[[*self.grid.axes][:-1]].assign(
             **tried, validation=scores, validation_std=by_trial.std().where(scores.notna()), n=by_trial.count(),
             chosen=[trial in best.values() for trial in self.candidates],
-            status=data.status, reason=data.reason, folder=f"{self.folder}/" + data.folder)
+            status=data.status, reason=data.reason, folder=f"{AVERAGING}/" + data.folder)
 
     def doubts(self, best: Mapping[Names, Names]) -> Iterator[str]:
         """Warnings about combinations for which the search should be wider."""
-        if self.as_earlier:
-            yield ("tuning continues as an earlier version began it, with one seed; pass "
-                   f"tune_seeds={SEEDS} for several")
         combinations = dict.fromkeys(trial[:-1] for trial in self.candidates)
         if edge := [" with ".join(names) for names in combinations if names in best and self.at_edge(best[names])]:
             yield f"the best value lies at the edge of the grid for {listed(edge)}; add values to tune"

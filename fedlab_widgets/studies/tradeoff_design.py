@@ -9,7 +9,6 @@ from numbers import Real
 from typing import Any
 
 from ..core.errors import BadInput
-from ..core.spec.aliases import public_name
 from ..core.spec.auto import as_written
 from ..core.spec.part import Part
 from ..core.text import listed
@@ -84,11 +83,11 @@ def _mechanism(e: Experiment) -> tuple[str, Part, Part | None]:
     for at, part in paths_of(e):
         # Secure aggregation and private evaluation add no noise to the model.
         if part.protected_unit not in ("", "update") and at.partition(".")[0] not in (varied, "evaluate"):
-            raise BadInput(f"{at} = {public_name(type(part))} has an epsilon of its own, and the trade-off varies only "
+            raise BadInput(f"{at} = {part._title} has an epsilon of its own, and the trade-off varies only "
                            f"that of {varied}; remove the part or its epsilon")
     if e.privatise is not None:
         if "epsilon" not in dict(e.privatise):
-            raise BadInput(f"privatise = {public_name(type(e.privatise))} has no target epsilon to vary; use a "
+            raise BadInput(f"privatise = {e.privatise._title} has no target epsilon to vary; use a "
                            "mechanism that has one, such as fl.CentralDP()")
         return "privatise", e.privatise, None
 
@@ -96,7 +95,7 @@ def _mechanism(e: Experiment) -> tuple[str, Part, Part | None]:
     if (plain := without_dp_sgd(optimiser)) is not None:
         return path, optimiser, plain
     if (private := with_dp_sgd(optimiser)) is None:
-        raise BadInput(f"{path} = {optimiser.name} cannot be trained both with and without DP-SGD; {fix}")
+        raise BadInput(f"{path} = {optimiser._title} cannot be trained both with and without DP-SGD; {fix}")
     return path, private, optimiser
 
 
@@ -123,7 +122,7 @@ def _at_epsilon(mechanism: Part, epsilon: float) -> Part:
     try:
         return type(mechanism)(**fields)
     except BadInput as error:
-        raise BadInput(f"epsilons contains {epsilon:g}, which {mechanism.name} does not accept: {error}") from None
+        raise BadInput(f"epsilons contains {epsilon:g}, which {mechanism._title} does not accept: {error}") from None
 
 
 def _evaluated_once(e: Experiment) -> Experiment:
@@ -151,10 +150,10 @@ def _criterion(e: Experiment, gap: str | None) -> str:
 def _check_data(plan: Plan, criterion: str) -> None:
     data, shards, task = plan.world.data, plan.world.shards, plan.experiment.task
     if data.kind != "classification":
-        raise BadInput(f"task = {task.name} is a {data.kind} task, and the trade-off needs classification; compare "
+        raise BadInput(f"task = {task._title} is a {data.kind} task, and the trade-off needs classification; compare "
                        "other metrics over epsilon with fl.sweep")
     if criterion != CLIENTS and (len(data.groups) < 2 or data.favourable is None):
-        raise BadInput(f"task = {task.name} has no groups or no favourable label, so there is no gap between groups; "
+        raise BadInput(f"task = {task._title} has no groups or no favourable label, so there is no gap between groups; "
                        "give it a sensitive attribute (sensitive= or group=), or choose a mitigation between clients, "
                        "such as fairness=fl.AFL()")
     if not (shards.rows > shards.train).any():

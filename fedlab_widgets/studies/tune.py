@@ -313,8 +313,8 @@ def _axes(e: Experiment, fixed: tuple[str, ...], deeper: bool = False) -> dict[s
             values += [_times(now + now[-1:], factor) for factor in (1, 2, 0.5)]
         axes[path] = [*dict.fromkeys([now, *values])]
     if not axes:
-        raise BadInput(f"local = {e.local.name} and net = {e.net.name} have no learning rate, local epochs or width to "
-                       "tune; compare their own settings with fl.sweep, or in the lab under Compare, Sweep")
+        raise BadInput(f"local = {e.local._title} and net = {e.net._title} have no learning rate, local epochs or "
+                       "width to tune; compare their own settings with fl.sweep, or in the lab under Compare, Sweep")
     return axes
 
 

@@ -15,7 +15,6 @@ from statistics import mode
 from typing import NamedTuple
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.aliases import public_name
 from fedlab_widgets.core.text import listed
 from fedlab_widgets.experiments import labels
 from fedlab_widgets.experiments.demonstrations.book import demonstration_of, demonstrations
@@ -106,7 +105,7 @@ def problem_index() -> str:
 
 
 def setting(demonstration: Demonstration) -> str:
-    return ", ".join(filter(None, [public_name(type(demonstration.experiment.task)), demonstration.label]))
+    return ", ".join(filter(None, [type(demonstration.experiment.task).__name__, demonstration.label]))
 
 
 def training(e: fl.Experiment) -> str:
@@ -163,7 +162,7 @@ def seed_count(count: int) -> str:
 def group_table(shown: list[Demonstration], store: Store) -> Iterator[str]:
     """A line with what most rows share, and a table whose rows add only what differs."""
     group, variants = zip(*distinct(shown, store), strict=True)
-    settings = [(public_name(type(each.experiment.task)), seed_count(len(seeds(each, store)))) for each in group]
+    settings = [(type(each.experiment.task).__name__, seed_count(len(seeds(each, store)))) for each in group]
     verdicts = [against(each, store) for each in group]
     usual_setting, usual = mode(settings), mode(each.metric_names[0] for each in group)
     shared = shared_baselines([cell for cell, own in zip(verdicts, settings, strict=True) if own == usual_setting])

@@ -5,7 +5,6 @@ from pathlib import Path
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec import index
-from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES
 
 ROOT = Path(__file__).parents[2]
 FILE = index.FILE.with_name("completions.txt")
@@ -22,8 +21,8 @@ def text():
     guides = [page for page in course.glob("docs/*.md") if page.stem not in NO_GUIDES]
     pages = [ROOT / "README.md", *course.glob("*.ipynb"), *course.glob("tutorials/*.ipynb"), *guides]
     used = {name for page in pages for name in names_in(page)} & {*fl.__all__}
-    methods = [PUBLIC_NAMES.get(name, name) for name in index.METHODS]
+    methods = [*index.METHODS]
     local = [entry for entry in index.SLOTS["local"].values() if not index.family_of(entry.module)]
     methods += [entry.class_name for entry in local if issubclass(entry.load(), fl.Method)]
     slots = fl.Experiment.model_fields.keys() & index.SLOTS.keys()
-    return "\n".join(sorted({*used, *methods, *slots, *PUBLIC_NAMES.values()})) + "\n"
+    return "\n".join(sorted({*used, *methods, *slots})) + "\n"

@@ -6,7 +6,7 @@ A type checker takes a spec's arguments from its fields, so the stub declares a 
 import re
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.aliases import TABLE, field_called, fields_with_slots, main_field, public_field
+from fedlab_widgets.core.spec.aliases import TABLE, field_called, fields_with_slots, main_field
 from fedlab_widgets.core.spec.auto import auto_fields
 from fedlab_widgets.core.spec.part import Spec
 from fedlab_widgets.core.spec.plain_signature import _type_name
@@ -45,10 +45,10 @@ def has_aliases(value):
 
 
 def constructor(cls):
-    fields = {public_field(cls, name): name for name in cls._arguments()} | {name: name for name in cls._arguments()}
+    fields = {name: name for name in cls._arguments()}
     fields |= aliases_of(cls)
     parameters = {name: f"{name}: {type_of(cls, field)} = ..." for name, field in fields.items()}
-    main = [parameters.pop(public_field(cls, main_field(cls)))] if main_field(cls) else []
+    main = [parameters.pop(main_field(cls))] if main_field(cls) else []
     keywords = ["*", *parameters.values()] if parameters else []
     return f"def __init__({', '.join(['self', *main, *keywords])}) -> None: ..."
 

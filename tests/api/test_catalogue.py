@@ -3,7 +3,6 @@
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.events import Evaluated
 from fedlab_widgets.experiments.demonstrations import results
 from fedlab_widgets.experiments.demonstrations.book import demonstrations
@@ -12,6 +11,7 @@ from fedlab_widgets.experiments.recipes import BOOK, GROUPS
 from fedlab_widgets.runs.comparison.rule import Effect
 from fedlab_widgets.runs.report.run_metrics import describe
 from fedlab_widgets.studies.leaderboards.baselines import stored_results
+from tests.small_recipes import small_recipe
 
 from ..regenerate.recipes import missing
 from .catalogue import PROBLEMS, ranked, training
@@ -66,7 +66,7 @@ def test_a_stored_result_can_be_measured_again(name):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["fine-tuning", "fedbuff"])
 def test_skipping_earlier_evaluations_changes_no_result(name):
-    run = former_recipe(name).changed(rounds=3, seed=1, **{"evaluate.every": 1})
+    run = small_recipe(name).changed(rounds=3, seed=1, **{"evaluate.every": 1})
     losses = [event.metrics["loss"] for event in fl.stream(run, device="cpu")
               if isinstance(event, Evaluated) and "loss" in event.metrics]
     assert len(losses) == 3 and measure(run, 1)["loss"] == pytest.approx(losses[-1], rel=1e-4)

@@ -13,7 +13,6 @@ from IPython.lib.pretty import pretty
 from pydantic import Field
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES
 from fedlab_widgets.core.spec.part import parts_in
 from fedlab_widgets.experiments.recipes import BOOK
 
@@ -107,7 +106,7 @@ def test_a_users_own_repr_is_kept():
 def test_tab_lists_fields_and_what_users_call():
     assert {*dir(fl.SGD())} == {*fl.SGD.model_fields, "name", "slot", "private"}
     assert "load" in dir(fl.Digits()) and "download" not in dir(fl.Digits())
-    assert "download" in dir(fl.Cifar10())
+    assert "download" in dir(fl.CIFAR10())
     names = {*dir(fl.Experiment())}
     assert {"rounds", "method", "changed", "to_python"} <= names
     assert not {"model_dump", "copy", "draft"} & names
@@ -125,10 +124,3 @@ def test_help_documents_hooks_on_the_base_class(part, base, hook):
 def test_tab_offers_the_names_that_the_lessons_and_guides_use():
     assert completions.FILE.read_text("utf-8") == completions.text(), "run python -m tests.regenerate reference"
     assert {"Sites", "Learner", "decompose", "CentralDP", "FedRoD", "attack"} <= {*dir(fl)}
-    assert not {*PUBLIC_NAMES} & {*dir(fl)}
-
-
-def test_the_manual_and_the_notebooks_use_one_name_for_each_part():
-    pages = [ROOT / "README.md", *(ROOT / "notebooks").rglob("*.md"), *(ROOT / "notebooks").rglob("*.ipynb")]
-    earlier = {page.name: names for page in pages if (names := completions.names_in(page) & {*PUBLIC_NAMES})}
-    assert earlier == {}

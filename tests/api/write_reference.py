@@ -11,7 +11,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES
 from fedlab_widgets.core.spec.part import Part
 
 from .catalogue import CATALOGUE, GALLERY, method_catalogue, specialised_recipes
@@ -41,7 +40,7 @@ def api_topics() -> dict[str, list[str]]:
     """The public names by topic: general topics first, then one per slot, beginning with its base class."""
     topics: dict[str, list[str]] = {title: [] for title in TOPICS.values()}
     slots = defaultdict(list)
-    public = set(fl.__all__) - IN_PRIVACY_REPORT - PUBLIC_NAMES.keys()
+    public = set(fl.__all__) - IN_PRIVACY_REPORT
     for name in sorted(public, key=lambda name: (name[0].isupper(), name)):
         value = getattr(fl, name)
         if inspect.isclass(value) and issubclass(value, Part):

@@ -4,7 +4,7 @@ the other generated files: the recipes' labels and the manual's reference pages.
 from pathlib import Path
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES, TABLE
+from fedlab_widgets.core.spec.aliases import TABLE
 from fedlab_widgets.experiments.recipes import BOOK
 
 from ..manual import bibliography, write_commands, write_glossary, write_measurements, write_parts, write_sources
@@ -21,7 +21,7 @@ LABELS = STUB.parent / "experiments" / "labels" / "methods.toml"
 
 def stub():
     imports, classes = [], []
-    for name in [name for name in fl.__all__ if name not in PUBLIC_NAMES.values()]:
+    for name in fl.__all__:
         value = getattr(fl, name)
         module = fl._LATER.get(name) or value.__module__.removeprefix("fedlab_widgets")
         if has_aliases(value):
@@ -29,7 +29,7 @@ def stub():
             classes += [f"class {name}(_{name}):", f"    {constructor(value)}"]
         else:
             imports.append(f"from {module} import {name} as {name}")
-    others = {public: name for name, public in PUBLIC_NAMES.items()} | {american(name): name for name in fl._CLASSES}
+    others = {american(name): name for name in fl._CLASSES}
     others |= {other: name for name, synonyms in TABLE["other_names"].items() for other in synonyms.split()}
     aliases = [f"{other} = {name}" for other, name in others.items() if other != name]
     return "\n".join([*HEAD, *sorted(imports), "", *classes, "", *aliases, "", "__version__: str", ""])

@@ -104,6 +104,6 @@ def test_single_controls_and_views_share_a_box(cell):
     expect(slider).to_have_count(0)
     privacy.select_option("private_sgd")
     expect(slider).to_have_count(1)
-    privacy.select_option("gaussian")
+    privacy.select_option("central_dp")
     expect(find(".fls[data-notice=conflict]")).to_have_count(3)
     expect(find(".fls-conflict:visible")).to_have_count(1)

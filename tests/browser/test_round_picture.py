@@ -8,7 +8,8 @@ LAB = """import fedlab_widgets as fl
 e = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(alpha=0.5), rounds=4{more})
 lab = fl.Lab(e, out="runs-{name}")
 lab"""
-KRUM = ", attack=fl.SignFlip(liars=(2, 7)), aggregate=fl.Krum(), schedule=fl.Lockstep(sampler=fl.Fixed(m=8))"
+KRUM = (", attack=fl.SignFlip(malicious=(2, 7)), aggregate=fl.Krum(), "
+        "schedule=fl.Synchronous(sampler=fl.UniformSampler(m=8))")
 
 
 def trained(notebook, name, code):

@@ -10,7 +10,7 @@ import fedlab_widgets as fl
 expect = pytest.importorskip("playwright.sync_api").expect
 pytestmark = [pytest.mark.browser, pytest.mark.slow]
 QUICK = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.IID(clients=5), rounds=6)
-ATTACK = fl.SignFlip(liars=(0,), scale=8)
+ATTACK = fl.SignFlip(malicious=(0,), scale=8)
 MARKUP = """</script><img src=x onerror="window.ran=1">'&amp;<!--"""
 LONG = 120_000
 

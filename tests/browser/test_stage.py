@@ -103,7 +103,7 @@ def test_clicks_inspect_clients_and_set_their_roles(page, clients, excluded, mal
     page.client(excluded, "Excluded")
     page.client(malicious, "Malicious")
     page.kernel(f"assert set(range({clients})) - set(lab.experiment.schedule.clients) == {{{excluded}}}\n"
-                f"assert lab.experiment.attack.liars == ({malicious},)")
+                f"assert lab.experiment.attack.malicious == ({malicious},)")
     for client in (excluded, malicious):
         page.client(client, "Participates")
     page.kernel("assert lab.experiment == before")
@@ -125,7 +125,7 @@ def test_the_keyboard_does_the_same(page):
         roles[client] = role
         page.roles(*roles)
         expect(find(".flb-inspector strong")).to_have_text(f"Client {client}")
-    page.kernel(f"assert lab.experiment.attack.liars == ({tenth},)")
+    page.kernel(f"assert lab.experiment.attack.malicious == ({tenth},)")
     page.page.keyboard.press("Escape")
     expect(find(".flb-inspector")).to_be_hidden()
     expect(find(".flb-scene")).to_be_focused()
@@ -135,7 +135,7 @@ def test_the_keyboard_does_the_same(page):
 
 
 def test_the_stage_and_all_plots_follow_the_round_slider(page):
-    find = open_lab(page, "fl.Experiment(rounds=5, schedule=fl.Lockstep(sampler=fl.Fixed(m=4)))")
+    find = open_lab(page, "fl.Experiment(rounds=5, schedule=fl.Synchronous(sampler=fl.UniformSampler(m=4)))")
     accuracy = train(page)
     redundant, uploaded, cohorts = json.loads(page.kernel(
         "h = lab.run.history\nprint([h.redundant.tolist(), h.bytes_up.cumsum().tolist(),"
@@ -236,7 +236,7 @@ def test_start_stays_in_sight_beneath_all_settings_in_a_narrow_window(page):
 
 @pytest.mark.release
 def test_the_saved_page_has_the_stage_the_slider_and_the_baseline(page, chromium, tmp_path):
-    find = open_lab(page, f"{SMALL}.changed(attack=fl.SignFlip(liars=(2,)), aggregate=fl.Krum(f=1))")
+    find = open_lab(page, f"{SMALL}.changed(attack=fl.SignFlip(malicious=(2,)), aggregate=fl.Krum(f=1))")
     baselines = find(".flb-earlier optgroup").last.locator("option")
     page.other_runs("Train a baseline first", baselines.first.text_content())
     accuracy = train(page, runs=2)

@@ -82,7 +82,7 @@ def test_curves_clients_and_a_restart(notebook):
             if name != "skew":  # there, the kernel may not have heard of the slider yet
                 plots.first.get_by_text(accuracy).first.wait_for()
         if name == "aggregators":
-            assert page.kernel("print(lab.experiment.attack.liars)").strip() == "0.2"
+            assert page.kernel("print(lab.experiment.attack.malicious)").strip() == "0.2"
     assert [*middle.values()] == ["decomposition", "parity_gap", "decomposition", "parity_gap"]
     assert page.page.locator("[data-section=samples] canvas").count() == 10
 

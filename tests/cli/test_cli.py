@@ -65,9 +65,8 @@ def place(tmp_path_factory):
         "issue": ["run", "--set", "local.lr=0.05", "--set", "aggregate=median", "--set",
                   'aggregate={"part":"mean","weights":"uniform"}', "--rounds", "3", "--out", "issue"],
         "tiny": ["run", *TINY, "--rounds", "2", "--out", "tiny"],
-        "dp": ["run", "dp-fedavg", "--rounds", "2", "--set", "net.hidden=[4]", "--set", "privatise.noise_multiplier=1",
-               "--out", "dp"],
-        "seeds": ["run", *DIGITS, "--rounds", "2", "--seeds", "2", "--set", "schedule.sampler=poisson",
+        "dp": ["run", "dp-fedavg", "--rounds", "2", "--set", "privatise.noise_multiplier=1", "--out", "dp"],
+        "seeds": ["run", *DIGITS, "--rounds", "2", "--seeds", "2", "--set", "schedule.sampler=poisson_sampler",
                   "--out", "seeds"],
         "exploded": ["run", *DIGITS, "--set", "net.hidden=[64,64,64]", "--set", "local.lr=100", "--set",
                      "local.momentum=0.9", "--set", "local.epochs=3", "--out", "exploded"],
@@ -110,7 +109,7 @@ def test_every_form_of_set(place):
     ("net.hidden=[32,16]", {"net.hidden": (32, 16)}), ("local.epochs=null local.steps=5", {"local.steps": 5}),
     ("seed=7", {"seed": 7}), ("privatise=null", {}), ("attack=none", {}),
     ("task.withhold=false", {"task.withhold": False}),
-    ("attack=sign_flip attack.liars=[1,2]", {"attack": fl.SignFlip(liars=(1, 2))}),
+    ("attack=sign_flip attack.malicious=[1,2]", {"attack": fl.SignFlip(malicious=(1, 2))}),
     ('local.correct=["proximal"] local.correct.0.mu=0.5', {"local.correct": (fl.Proximal(mu=0.5),)}),
     ("precision=float64", {"precision": "float64"})])
 def test_values_are_json_or_plain_words(words, changes):
@@ -243,8 +242,8 @@ MISTAKES = {   # words of the command line: what the one sentence holds
     "run --set aggregate={\"part\":\"mean\"": "{\"part\":\"mean\" is not valid JSON",
     "run --set foo": "--set 'foo' must have the form FIELD=VALUE, as in --set local.lr=0.05",
     "run --set =3": "--set '=3' must have the form FIELD=VALUE",
-    "run --set attack.liars=3": "attack.liars cannot be set: attack is None",
-    "run --set privatise=gaussian --set aggregate.weights=uniform": "cannot calibrate its noise",
+    "run --set attack.malicious=3": "attack.malicious cannot be set: attack is None",
+    "run --set privatise=central_dp --set aggregate.weights=uniform": "cannot calibrate its noise",
     "run --device tpu": "device = 'tpu' is not a valid device; use auto, cpu or cuda:0",
     "run --device meta": "device = 'meta' is not supported; use auto, cpu, cuda:0 or mps",
     "resume missing": "'missing' contains no run: it has no spec.json",
@@ -325,7 +324,7 @@ def test_no_figure_is_cut_off(place, columns, name):
     assert "…" not in out and "nan" not in out.lower() and "None" not in out
     rows = [line for line in out.splitlines() if re.match(r" +\d+ ", line)]
     assert rows and all(len(line) <= 80 for line in rows)
-    assert ("epsilon" in out) == (name == "dp") and ("bits" in out) == (name != "tiny")
+    assert ("epsilon" in out) == (name == "dp") and ("bits" in out) == (name not in ("tiny", "dp"))
 
 
 def test_figures_stand_beside_the_rows_they_rest_on(place):

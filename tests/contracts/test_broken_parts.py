@@ -7,7 +7,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import ContractBroken
-from fedlab_widgets.core.types import Memory
+from fedlab_widgets.core.types import PartState
 from fedlab_widgets.parts.aggregate.base import Aggregate
 from fedlab_widgets.parts.attack.base import Attack
 from fedlab_widgets.parts.encode.base import Encode
@@ -78,8 +78,8 @@ def test_a_codec_that_undercuts_its_price(broken_by):
         def decode(self, arrays, space):
             return arrays["values"]
 
-        def price(self, space, dtype):
-            return space.width * dtype.itemsize // 2
+        def payload(self, arrays, space, dtype):
+            return fl.Payload(arrays, super().payload(arrays, space, dtype).bytes // 2)
 
     assert "packs" in broken_by(Cheap, "wire")
 
@@ -107,13 +107,16 @@ def test_a_part_that_looks_at_its_neighbours_in_the_chunk(broken_by):
     class Centred(Privatise):
         """Divide each row by the number of rows in the chunk.
 
-        client: rows [C, D]. Raises nothing. Source: this test.
+        bound: rows [C, D]. Raises nothing. Source: this test.
         """
 
         central = False
 
-        def client(self, rows, keys, ledger):
+        def bound(self, rows, mine):
             return rows / len(rows)
+
+        def stages(self, e):
+            yield fl.Stage(fl.Point.UPDATE, lambda rows, ctx: rows / len(rows), fl.StageOrder.PRIVACY)
 
         def ledger(self, sampling, clients, rounds):
             return None
@@ -152,7 +155,7 @@ def test_a_part_that_keeps_state_where_a_snapshot_does_not_reach(broken_by):
 
         def step(self, world, state, value, memory):
             count = memory.shared.get("count", torch.zeros(())) + 1
-            return state.model + world.sent.put(value["update"]) / count, Memory(shared={"count": count})
+            return state.model + world.sent.put(value["update"]) / count, PartState(shared={"count": count})
 
     fl.part(Forgetful)
     with pytest.raises(ContractBroken, match="'resume'"):
@@ -242,11 +245,8 @@ def test_a_sampler_that_misstates_its_rate(broken_by):
         def draw(self, eligible, round, key):
             return torch.arange(0, eligible, 2)
 
-        def rate(self, eligible):
-            return 1.0
-
-        def sampling(self, eligible):
-            return None
+        def participation(self, clients):
+            return fl.Participation(range(clients), 1.0, exact=True)
 
     assert "rate" in broken_by(Half, "terms")
 

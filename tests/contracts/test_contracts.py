@@ -9,10 +9,10 @@ from pydantic import Field
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import contracts_of
 from fedlab_widgets.contracts.toy import Case, run
-from fedlab_widgets.core.types import Memory, Table
+from fedlab_widgets.core.types import ClientTable, PartState
 from fedlab_widgets.parts.aggregate.base import Aggregate
 from fedlab_widgets.parts.correct.base import Correct
-from fedlab_widgets.parts.schedule import Lockstep
+from fedlab_widgets.parts.schedule import Synchronous
 
 from .wrapped import MADE
 
@@ -29,8 +29,8 @@ SHORT = {"austen_transformer": fl.AustenTransformer(layers=1),
          "adapter_pool": fl.AdapterPool(of=fl.WarmStart(rows=40, steps=5)),
          "synthetic_table": fl.SyntheticTable(rows=20, bins=3)}
 BRIEF = fl.WarmStart(of=fl.Logistic(), rows=40, steps=1)
-SHORT |= {cls.name: cls(of=BRIEF) for cls in (fl.Lora, fl.Bottleneck, fl.MixtureOfShards, fl.MultiHeadRouting)} | {
-    "exact_lora": fl.ExactLora(of=BRIEF),
+SHORT |= {cls.name: cls(of=BRIEF) for cls in (fl.LoRA, fl.Bottleneck, fl.MixtureOfShards, fl.MultiHeadRouting)} | {
+    "exact_lora": fl.ExactLoRA(of=BRIEF),
     "scaled_adapters": fl.ScaledAdapters(of=BRIEF, rows=10, steps=2),
     "soft_prompt": fl.SoftPrompt(of=fl.CharTransformer(width=4, layers=1, heads=1), length=2)}
 SHORT |= {"resnet18": fl.ResNet18(width=1), "char_lstm": fl.CharLSTM(hidden=4, layers=1)}
@@ -41,11 +41,12 @@ DECLARED = {"defaults", "fields", "wording", "json", "ranges"}
 # The contracts of running train some forty rounds. Every commit runs them for one part of each slot (`Pull` below is
 # the correction) and for the privacy mechanisms, whose noise is given, because calibrating it takes seconds.
 REPRESENTATIVES = [
-    fl.Collaborators(), fl.LabelFlip(), fl.KeepLayers(), fl.TopK(), fl.Gaps(), fl.FairWeights(), fl.MLP(),
-    fl.AccessLines(), fl.catalogue("oracle")["grr"](), fl.Dirichlet(), fl.OwnModel(), fl.LabelInference(), fl.Poisson(),
-    fl.Buffer(), fl.Adaptive(), fl.Digits(), fl.Ring(), fl.SecureSum(), fl.LimitedDomain(),
-    *(cls(noise_multiplier=1.0) for cls in (fl.PrivateSGD, fl.Gaussian, fl.AdaptiveClip, fl.CorrelatedNoise,
-                                            fl.DiscreteGaussian, fl.LocalNoise, fl.RowNoise))]
+    fl.Collaborators(), fl.LabelFlip(), fl.LocalLayers(), fl.TopK(), fl.Gaps(), fl.FairWeights(), fl.MLP(),
+    fl.AccessLines(), fl.catalogue("oracle")["grr"](), fl.Dirichlet(), fl.OwnModel(), fl.LabelInference(),
+    fl.PoissonSampler(),
+    fl.BufferedAsync(), fl.Adaptive(), fl.Digits(), fl.Ring(), fl.SecureAggregation(), fl.LimitedDomain(),
+    *(cls(noise_multiplier=1.0) for cls in (fl.PrivateSGD, fl.CentralDP, fl.AdaptiveClip, fl.CorrelatedNoise,
+                                            fl.DistributedDP, fl.LocalDP, fl.RowNoise))]
 
 
 def promises(slot):
@@ -102,7 +103,7 @@ SETTINGS = [
     fl.SGD(momentum=0.9, weight_decay=0.01, clip=0.5, schedule="cosine", epochs=2, batch=5),
     fl.SGD(batch=None, epochs=3),
     fl.SGD(steps=7, batch=4, correct=(fl.Proximal(mu=0.1), fl.ControlVariate())),
-    fl.KeepLayers(layers=("*bias",)),
+    fl.LocalLayers(layers=("*bias",)),
     fl.TopK(fraction=0.01),
     fl.TopK(fraction=1, feedback=False),
     fl.Mean(weights="samples"),
@@ -113,14 +114,14 @@ SETTINGS = [
     fl.Bucketing(then=fl.Krum(f=1)),
     fl.Reweigh(scope="local"),
     fl.FairWeights(gap="parity", beta=0.1),
-    fl.SignFlip(liars=(0, 9), scale=3.0),
-    fl.Gaussian(noise_multiplier=0),
-    fl.Apply(lr=0.5),
+    fl.SignFlip(malicious=(0, 9), scale=3.0),
+    fl.CentralDP(noise_multiplier=0),
+    fl.ServerSGD(lr=0.5),
     fl.MLP(hidden=(3, 17)),
     fl.CNN(channels=3, hidden=5),
-    fl.Lockstep(sampler=fl.Poisson(q=0.6), dropout=0.3, clients=(1, 4, 5)),
-    fl.Poisson(q=0.5, cap=3),
-    fl.Fixed(m=3),
+    fl.Synchronous(sampler=fl.PoissonSampler(q=0.6), dropout=0.3, clients=(1, 4, 5)),
+    fl.PoissonSampler(q=0.5, cap=3),
+    fl.UniformSampler(m=3),
     fl.Dirichlet(clients=30, alpha=0.1, min_rows=0),
     fl.IID(clients=176),
 ]
@@ -135,7 +136,7 @@ def test_other_settings_keep_the_contracts_of_running(keeps, subject):
 
 def test_some_rounds_of_the_empty_cohorts_are_empty():
     """The contract on empty cohorts would look at nothing if nobody ever stayed away."""
-    sizes = [e["cohort"] for e in run(Case(fl.Apply()).plan(rounds=6, schedule=Lockstep(dropout=0.95)), 6)[1]
+    sizes = [e["cohort"] for e in run(Case(fl.ServerSGD()).plan(rounds=6, schedule=Synchronous(dropout=0.95)), 6)[1]
              if e["event"] == "RoundEnded"]
     assert [] in sizes and any(sizes)
 
@@ -143,20 +144,18 @@ def test_some_rounds_of_the_empty_cohorts_are_empty():
 class Pull(Correct):
     """Pull along the sign of the drift, plus a running mean of each client's ends: a general correction with memory.
 
-    grad: g [C, P] -> [C, P]; own m [N, P]. Raises BadInput for a strength out of range. Source: this test.
+    step_gradient: g [C, P] -> [C, P]; own m [N, P]. Raises BadInput for a strength out of range. Source: this test.
     """
-
-    linear = False
 
     strength: float = Field(0.01, ge=0, le=1, description="length of the pull")
     kind: Literal["sign", "plain"] = Field("sign", description="which pull")
 
     def init(self, world):
-        return Memory(own={"m": Table(world.clients, torch.zeros(world.layout.total, dtype=world.dtype,
+        return PartState(own={"m": ClientTable(world.clients, torch.zeros(world.layout.total, dtype=world.dtype,
                                                                  device=world.device))})
 
-    def grad(self, g, w, start, mine):
-        drift = w - start
+    def step_gradient(self, g, step):
+        drift, mine = step.weights - step.start, step.state
         return g + self.strength * (drift.sign() if self.kind == "sign" else drift) + 0.01 * mine.own["m"]
 
     def finish(self, world, start, end, path, mine):

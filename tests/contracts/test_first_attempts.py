@@ -24,10 +24,10 @@ HOOKS = {   # path, base class, and the hook for a function `f` that gives its r
     "step": ("server", fl.Server, lambda f: lambda self, w, s, v, m: (f(s.model + w.sent.put(v["update"])), m)),
     "lie": ("attack", fl.SignFlip, lambda f: lambda self, updates, *_: f(updates / 2)),
     "poison": ("attack", fl.LabelFlip, lambda f: lambda self, x, y, *_: (f(x / 2), f(y))),
-    "decode": ("encode", fl.Update, lambda f: lambda self, *a: f(fl.Update.decode(self, *a))),
-    "bound": ("privatise", fl.Gaussian, lambda f: lambda self, updates, _: f(updates.clamp(-0.01, 0.01))),
+    "decode": ("encode", fl.Uncompressed, lambda f: lambda self, *a: f(fl.Uncompressed.decode(self, *a))),
+    "bound": ("privatise", fl.CentralDP, lambda f: lambda self, updates, _: f(updates.clamp(-0.01, 0.01))),
     "assign": ("partition", fl.IID, lambda f: lambda self, data, _: f(torch.arange(len(data.y)) % self.clients)),
-    "draw": ("schedule.sampler", fl.Poisson, lambda f: lambda self, *_: f(torch.tensor([0, 2]))),
+    "draw": ("schedule.sampler", fl.PoissonSampler, lambda f: lambda self, *_: f(torch.tensor([0, 2]))),
     "step_gradient": ("local.correct", fl.Correct, lambda f: lambda self, g, _: f(g / 2)),
 }
 

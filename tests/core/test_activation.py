@@ -119,7 +119,7 @@ def test_a_sigmoid_in_eval_mode_only_changes_the_metrics_and_not_the_training(tm
     assert runs[0].history[["accuracy", "train_loss"]].equals(runs[1].history[["accuracy", "train_loss"]])
 
 
-@pytest.mark.filterwarnings("ignore:fairness = fair_thresholds")
+@pytest.mark.filterwarnings("ignore:fairness = FairThresholds")
 def test_thresholds_by_group_decide_alike_for_a_logit_and_its_probability(tmp_path):
     group, layer, found = (X[:, 0] + X[:, 1] > 0).long(), nn.Linear(4, 1), []
     for ending in (torch.sigmoid, torch.clone):

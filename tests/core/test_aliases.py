@@ -1,7 +1,6 @@
 """Exact synonyms, other spellings and positional arguments give the very value that our own names give."""
 
 import asyncio
-import json
 import re
 import warnings
 
@@ -11,11 +10,8 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.notes import Note
-from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES, TABLE, main_field, public_field, public_name
+from fedlab_widgets.core.spec.aliases import TABLE, main_field
 from fedlab_widgets.core.spec.part import lookup
-from fedlab_widgets.core.spec.problem import Problem
-from fedlab_widgets.engine.plan import examined
 from fedlab_widgets.experiments.paths import value_at
 from fedlab_widgets.widgets.state.curves.proposals import proposed_axis
 from fedlab_widgets.widgets.state.settings.main_controls import AXES, CONTROLS
@@ -27,17 +23,7 @@ pytestmark = pytest.mark.slow
 QUICK = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), net=fl.Logistic(), rounds=2)
 FRAME = pd.DataFrame({"a": np.linspace(-1, 1, 40), "g": [*"uuvv"] * 10, "out": [0, 1] * 20})
 PRIVATE = QUICK.changed(local=fl.SGD(lr=0.2).private(8), partition=fl.Dirichlet(clients=4), attack=fl.LabelFlip())
-SAMPLES_TWO = fl.Lockstep(sampler=fl.Fixed(m=2))
-
-
-@pytest.mark.parametrize("name, public", PUBLIC_NAMES.items())
-def test_a_class_has_two_names_and_shows_one(name, public):
-    cls = getattr(fl, name)
-    assert getattr(fl, public) is cls and cls.__name__ == name
-    assert repr(cls()).startswith(f"{public}(")
-    if slot := getattr(cls, "slot", ""):
-        assert json.loads(cls().model_dump_json())["part"] == cls.name
-        assert fl.catalogue(slot)[cls.name] is cls
+SAMPLES_TWO = fl.Synchronous(sampler=fl.UniformSampler(m=2))
 
 
 @pytest.mark.parametrize(
@@ -48,16 +34,16 @@ def test_a_class_has_two_names_and_shows_one(name, public):
         ("fl.FedAdam(eta=0.3, beta_1=0.5)", "fl.FedAdam(lr=0.3, beta1=0.5)"),
         ("fl.FedProx(0.3, aggregator='median')", "fl.FedProx(mu=0.3, aggregate=fl.Median())"),
         ("fl.Dirichlet(0.1, num_partitions=20)", "fl.Dirichlet(alpha=0.1, clients=20)"),
-        ("fl.SignFlip(0.4)", "fl.SignFlip(liars=0.4)"),
-        ("fl.LabelFlip(malicious=[1])", "fl.LabelFlip(liars=(1,))"),
+        ("fl.SignFlip(0.4)", "fl.SignFlip(malicious=0.4)"),
+        ("fl.LabelFlip(malicious=[1])", "fl.LabelFlip(malicious=(1,))"),
         ("fl.Quantize()", "fl.Quantise()"),
         ("fl.aggregate.CenteredClipping()", "fl.CentredClipping()"),
-        ("fl.SecureAggregation(neighbors=4)", "fl.SecureSum(neighbours=4)"),
+        ("fl.SecureAggregation(neighbors=4)", "fl.SecureAggregation(neighbours=4)"),
         ("fl.Synchronous(clients_per_round=2)", "SAMPLES_TWO"),
         ("fl.SGD().private(target_epsilon=8, max_grad_norm=2)", "fl.SGD().private(8, clip=2)"),
         ("fl.SGD(steps=3).private(local_epochs=2)", "fl.SGD(steps=3).private(epochs=2)"),
         ("fl.Experiment(fl.Digits(), model='cnn', num_rounds=3)", "fl.Experiment(task='digits', net='cnn', rounds=3)"),
-        ("fl.Experiment(privacy='central_dp')", "fl.Experiment(privatise='gaussian')"),
+        ("fl.Experiment(privacy='central_dp')", "fl.Experiment(privatise='central_dp')"),
         ("fl.Experiment(local={'part': 'sgd', 'batch_size': 8})", "fl.Experiment(local=fl.SGD(batch=8))"),
         ("fl.Experiment(clients_per_round=2)", "fl.Experiment(schedule=SAMPLES_TWO)"),
         (
@@ -76,7 +62,10 @@ def test_a_class_has_two_names_and_shows_one(name, public):
         ("QUICK.changed(optimizer=fl.Adam(), optimizer__batch_size=8)", "QUICK.changed(local=fl.Adam(batch=8))"),
         ("QUICK.changed(method=fl.FedProx(), method__proximal_mu=1)", "QUICK.changed(method=fl.FedProx(mu=1))"),
         ("QUICK.changed(method=fl.FedLC(), local__learning_rate=1)", "QUICK.changed(method=fl.FedLC(), lr=1)"),
-        ("QUICK.changed(attack='sign_flip', attack__malicious=0.5)", "QUICK.changed(attack=fl.SignFlip(liars=0.5))"),
+        (
+            "QUICK.changed(attack='sign_flip', attack__malicious=0.5)",
+            "QUICK.changed(attack=fl.SignFlip(malicious=0.5))",
+        ),
         ("QUICK.changed(clients_per_round=2)", "QUICK.changed(schedule=SAMPLES_TWO)"),
         ("QUICK.changed(fraction_train=0.5)", "QUICK.changed(schedule__sampler=fl.FractionSampler(0.5))"),
         ("QUICK.changed(fraction_fit=0.5).changed(clients_per_round=2)", "QUICK.changed(schedule=SAMPLES_TWO)"),
@@ -84,11 +73,11 @@ def test_a_class_has_two_names_and_shows_one(name, public):
         ("fl.IidPartitioner(num_partitions=5)", "fl.IID(clients=5)"),
         ("fl.Quantise(bits=8).bits", "8"),
         ("fl.Ditto(lam=0.3)", "fl.Ditto(mu=0.3)"),
-        ("QUICK.changed(client_dropout=0.2)", "QUICK.changed(schedule=fl.Lockstep(dropout=0.2))"),
+        ("QUICK.changed(client_dropout=0.2)", "QUICK.changed(schedule=fl.Synchronous(dropout=0.2))"),
         ("fl.MLP([16])", "fl.MLP(hidden=(16,))"),
         ("QUICK.changed(strategy=fl.FedAdam())", "QUICK.changed(method=fl.FedAdam())"),
         ("PRIVATE.changed(target_epsilon=2)", "PRIVATE.changed(local__epsilon=2)"),
-        ("PRIVATE.changed(alpha=2, malicious=0.5)", "PRIVATE.changed(partition__alpha=2, attack__liars=0.5)"),
+        ("PRIVATE.changed(alpha=2, malicious=0.5)", "PRIVATE.changed(partition__alpha=2, attack__malicious=0.5)"),
         ("PRIVATE.changed(method=fl.GCE(), epsilon=2)", "PRIVATE.changed(method=fl.GCE(), local__epsilon=2)"),
         ("fl.Experiment(method=fl.FedProx(), mu=2)", "fl.Experiment(method=fl.FedProx(mu=2))"),
         ("fl.from_dataframe(FRAME, target='out', group='g')", "fl.from_frame(FRAME, 'out', sensitive='g')"),
@@ -124,20 +113,20 @@ def test_every_alias_and_main_argument_of_every_class_reaches_its_field():
         "fl.Quantise(bits=8, levels=3)",
         "fl.Quantise(bits=1)",
         "fl.PrivateSGD(3)",
-        "fl.SignFlip(malicious=0.2, liars=0.2)",
+        "fl.SignFlip(malicious=0.2, malicious_fraction=0.2)",
         "fl.SGD().private(3, target_epsilon=3)",
-        "fl.Synchronous(sampler='poisson', clients_per_round=2)",
+        "fl.Synchronous(sampler='poisson_sampler', clients_per_round=2)",
         "fl.Experiment(model='cnn', net='cnn')",
         "fl.Experiment(lr=0.1, local__lr=0.1)",
         "fl.Experiment(local=fl.SGD(lr=0.1), lr=0.3)",
         "fl.Experiment(local=fl.SGD(steps=2), local_epochs=3)",
         "fl.Experiment(method=fl.FedProx(mu=1), proximal_mu=2)",
         "fl.Experiment(schedule=SAMPLES_TWO, clients_per_round=3)",
-        "fl.Experiment(schedule=fl.Synchronous('poisson'), clients_per_round=3)",
+        "fl.Experiment(schedule=fl.Synchronous('poisson_sampler'), clients_per_round=3)",
         "fl.Synchronous(clients_per_round=1.0)",
         "QUICK.changed(local__lr=0.1, **{'local.lr': 0.1})",
         "QUICK.changed(local__batch=8, local__batch_size=8)",
-        "QUICK.changed(clients_per_round=2, schedule__sampler='poisson')",
+        "QUICK.changed(clients_per_round=2, schedule__sampler='poisson_sampler')",
         "QUICK.changed(clients_per_round=2, method=fl.FedBuff(size=2))",
         "QUICK.changed(clients_per_round=1.0)",
         "QUICK.changed(clients_per_round=2, fraction_fit=0.5)",
@@ -171,8 +160,8 @@ def test_clients_per_round_keeps_a_sampler_that_has_a_count():
 def test_a_fraction_of_the_clients_follows_their_number(fraction, clients, count):
     sampler = QUICK.changed(fraction_fit=fraction).changed(clients=clients).schedule.sampler
     key = torch.tensor(3)
-    assert torch.equal(sampler.draw(clients, 1, key), fl.Fixed(m=count).draw(clients, 1, key))
-    assert sampler.participation(clients) == fl.Fixed(m=count).participation(clients)
+    assert torch.equal(sampler.draw(clients, 1, key), fl.UniformSampler(m=count).draw(clients, 1, key))
+    assert sampler.participation(clients) == fl.UniformSampler(m=count).participation(clients)
 
 
 @pytest.mark.parametrize(
@@ -194,18 +183,8 @@ def test_a_refusal_calls_a_part_by_a_name_that_selects_it(changes, cls):
     with pytest.raises(fl.BadInput) as refusal:
         fl.run(QUICK.changed(**changes), progress=False)
     words = re.findall(r"\w+", str(refusal.value))
-    assert public_name(cls) in words
-    assert lookup(cls.slot, public_name(cls)) is cls
-
-
-@pytest.mark.parametrize("kind", [str, Note, Problem])
-def test_a_remark_has_the_public_names_and_keeps_its_kind(kind):
-    class Remarking(fl.Mean):
-        def remarks(self, plan):
-            yield kind(f"encode = {plan.experiment.encode.name}")
-
-    _, plan = examined(QUICK.changed(aggregate=Remarking()))
-    assert [type(note) for note in plan.notes if note == "encode = Uncompressed"] == [kind]
+    assert {cls.__name__, cls.name} & {*words}
+    assert lookup(cls.slot, cls.__name__) is cls
 
 
 def test_a_users_part_with_a_built_in_key_keeps_its_name_in_a_refusal():
@@ -216,14 +195,14 @@ def test_a_users_part_with_a_built_in_key_keeps_its_name_in_a_refusal():
     with pytest.raises(fl.BadInput) as refusal:
         QUICK.changed(privatise=Gaussian(), aggregate=fl.Median())
     words = re.findall(r"\w+", str(refusal.value))
-    assert "gaussian" in words and "CentralDP" not in words
+    assert "Gaussian" in words and "CentralDP" not in words
 
 
 def test_the_name_of_every_class_selects_it():
     for slot, shelf in fl.catalogue().items():
         for cls in shelf.values():
-            if getattr(fl, public_name(cls), None) is cls:
-                assert lookup(slot, public_name(cls)) is cls
+            if getattr(fl, cls.__name__, None) is cls:
+                assert lookup(slot, cls.__name__) is cls
 
     @fl.part
     class TopK(fl.TopK):
@@ -240,9 +219,6 @@ def test_a_users_own_name_is_never_an_alias(tmp_path):
     class OwnRate(fl.Method):
         learning_rate: float = 1.0
 
-    class OwnAttack(fl.SignFlip):
-        malicious: float = 0.5
-
     def train(model, loader, client, batch_size=4):
         pass
 
@@ -250,7 +226,6 @@ def test_a_users_own_name_is_never_an_alias(tmp_path):
         QUICK.changed(method=OwnRate(), local__learning_rate=2).local
         == QUICK.changed(method=OwnRate(learning_rate=2)).local
     )
-    assert (OwnAttack(malicious=0.7).liars, public_field(OwnAttack, "liars")) == (0.2, "liars")
     assert QUICK.changed(local=train, local__batch_size=2).local.keywords == {"batch_size": 2}
     axes = {"method": [fl.FedAvg(), OwnRate()], "local.learning_rate": [2.0]}
     assert [*fl.sweep(QUICK, axes, seeds=1, out=tmp_path, progress=False).axes] == [*axes]
@@ -262,23 +237,11 @@ def test_a_sweep_under_other_names_reuses_the_same_runs(tmp_path):
     assert [theirs.runs(count, 64)[0].history.trips.iloc[-1] for count in (1, 3)] == [2, 6]
     folders = sorted(tmp_path.rglob("spec.json"))
     ours = fl.sweep(
-        QUICK.changed(schedule=fl.Lockstep(sampler="fixed")),
+        QUICK.changed(schedule=fl.Synchronous(sampler="uniform_sampler")),
         {"schedule.sampler.m": [1, 3], "local.batch": [64]},
         **options,
     )
     assert ours.table().equals(theirs.table()) and sorted(tmp_path.rglob("spec.json")) == folders
-
-
-def test_generated_code_has_the_public_names_and_stored_keys_stay():
-    e = QUICK.changed(schedule=SAMPLES_TWO, attack=fl.SignFlip(liars=0.5), privatise=fl.LocalNoise())
-    code, names = e.to_python(), {}
-    exec(code, names)
-    assert names["experiment"] == e and e.attack.malicious == 0.5
-    assert not any(old in code for old in ("Lockstep", "Fixed", "LocalNoise", "liars"))
-    assert "clients_per_round=2" in code
-    stored = json.loads(e.to_json())
-    assert (stored["schedule"]["part"], stored["privatise"]["part"]) == ("lockstep", "local_noise")
-    assert stored["attack"]["liars"] == 0.5
 
 
 def test_a_method_or_a_torch_optimiser_in_a_slot_is_one_problem():
@@ -319,7 +282,7 @@ def test_showing_a_control_keeps_the_participation(tmp_path, keyword, changes):
 
 
 @pytest.mark.parametrize("keyword", ["clients_per_round", "fraction_fit"])
-@pytest.mark.parametrize("sampler", [fl.PoissonSampler(0.5), fl.InTurn(size=2)])
+@pytest.mark.parametrize("sampler", [fl.PoissonSampler(0.5), fl.RoundRobin(size=2)])
 def test_showing_a_control_never_replaces_another_way_of_sampling(tmp_path, keyword, sampler):
     with pytest.raises(fl.BadInput):
         fl.Lab(QUICK.changed(schedule__sampler=sampler), show=[keyword], out=tmp_path)

@@ -13,7 +13,6 @@ import fedlab_widgets as fl
 
 ROOT = Path(fl.__file__).parent
 FOLDERS = {"parts", "contrib"}
-LEGACY_HOOKS = {ROOT / "compat" / "legacy.py", ROOT / "compat" / "legacy_stages.py"}   # they belong to the parts
 MOST_CHECKS, MOST_PROBES = 49, 74
 PART_VARIABLES = {*"task net partition schedule sampler distribute local personalise encode network attack privatise "
                    "aggregate server topology probe part mechanism codec rule of then inner".split()}
@@ -28,7 +27,7 @@ def calls():
     found = []
     for path in (path for path in ROOT.rglob("*.py") if path.relative_to(ROOT).parts[0] not in FOLDERS):
         source = path.read_text(encoding="utf-8")
-        if path in LEGACY_HOOKS or not any(name in source for name in ("isinstance", "issubclass", "attr(")):
+        if not any(name in source for name in ("isinstance", "issubclass", "attr(")):
             continue
         nodes = list(ast.walk(ast.parse(source)))
         imported = parts & {alias.name for node in nodes if isinstance(node, ast.ImportFrom)

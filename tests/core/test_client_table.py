@@ -11,7 +11,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core import client_table
-from fedlab_widgets.core.client_table import Table
+from fedlab_widgets.core.client_table import ClientTable
 from fedlab_widgets.runs.run import resume
 
 
@@ -30,7 +30,7 @@ def test_rows_are_what_was_written_last(monkeypatch, here, held, dtype):
     monkeypatch.setattr(client_table, "HELD", held)
     draw = torch.Generator().manual_seed(0)
     fill = torch.tensor([1.0, 2.0, 3.0], dtype=dtype)
-    remembered, plain = Table(50, fill), fill.repeat(50, 1)   # 12 or 24 bytes a row: 200 hold 16 or 8 rows
+    remembered, plain = ClientTable(50, fill), fill.repeat(50, 1)   # 12 or 24 bytes a row: 200 hold 16 or 8 rows
     for _ in range(30):
         ids = torch.randperm(50, generator=draw)[:4].sort().values
         assert torch.equal(remembered.gather(ids), plain[ids])
@@ -50,7 +50,7 @@ def test_rows_are_what_was_written_last(monkeypatch, here, held, dtype):
 @pytest.mark.slow
 def test_the_file_is_gone_with_the_table(monkeypatch, here):
     monkeypatch.setattr(client_table, "HELD", 0)
-    remembered = Table(10, torch.zeros(1000))
+    remembered = ClientTable(10, torch.zeros(1000))
     before = psutil.Process().num_fds() if sys.platform != "win32" else 0
     remembered.scatter(torch.arange(10), torch.ones(10, 1000))
     if sys.platform != "win32":
@@ -64,7 +64,7 @@ def test_the_file_is_gone_with_the_table(monkeypatch, here):
 
 def test_threads_that_train_gather_at_the_same_time(monkeypatch, here):
     monkeypatch.setattr(client_table, "HELD", 0)
-    remembered, rows = Table(64, torch.zeros(5000)), torch.arange(64.0)[:, None].expand(64, 5000)
+    remembered, rows = ClientTable(64, torch.zeros(5000)), torch.arange(64.0)[:, None].expand(64, 5000)
     remembered.scatter(torch.arange(64), rows)
     with ThreadPoolExecutor(4) as pool:
         found = list(pool.map(lambda k: torch.equal(remembered.gather(torch.arange(k, 64)), rows[k:]), range(60)))

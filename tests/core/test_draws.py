@@ -10,7 +10,7 @@ from fedlab_widgets.contrib.seeded_updates.random_directions import Pool
 from fedlab_widgets.contrib.seeded_updates.seeded_projection import LONG
 from fedlab_widgets.core import kernels, large_tensors
 from fedlab_widgets.core.random import seeds
-from fedlab_widgets.core.types import Block, Memory, Space
+from fedlab_widgets.core.types import Block, PartState, UpdateLayout
 from fedlab_widgets.engine.build_world import world_of
 
 KEYS = seeds.keys(3, "a test", 1, torch.arange(6))
@@ -53,16 +53,16 @@ def test_the_same_sum_of_shared_directions(both):
 @pytest.mark.slow
 def test_the_same_projections(both):
     sizes = (LONG + 3, 50, 2 * LONG)
-    space = Space((Block("update", sum(sizes), shapes=tuple((n,) for n in sizes)),))
+    space = UpdateLayout((Block("update", sum(sizes), shapes=tuple((n,) for n in sizes)),))
     codec = fl.SeededProjection(count=20)
     updates = seeds.normals(KEYS[3:], sum(sizes))
     updates[1, :LONG] = updates[2] = 0
-    compiled, plain = both(lambda: codec.encode(updates, space, KEYS[:3], Memory())[0])
+    compiled, plain = both(lambda: codec.encode(updates, space, KEYS[:3], PartState())[0])
     assert torch.equal(compiled["budgets"], plain["budgets"]) and len(plain["budgets"].unique(dim=0)) == 3
     torch.testing.assert_close(compiled["coefficients"], plain["coefficients"], rtol=1e-5, atol=1e-2)   # of about 1e4
     torch.testing.assert_close(*both(lambda: codec.decode(plain, space)), rtol=1e-5, atol=1e-4)   # of about 100
     updates[0, 0] = torch.inf
-    assert not codec.decode(codec.encode(updates, space, KEYS[:3], Memory())[0], space)[0].isfinite().all()
+    assert not codec.decode(codec.encode(updates, space, KEYS[:3], PartState())[0], space)[0].isfinite().all()
 
 
 def test_large_tensors_give_the_results_of_torch(monkeypatch):

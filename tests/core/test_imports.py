@@ -46,7 +46,6 @@ CASES = {
     "by class": "assert fl.Krum is fl.aggregate.krum.Krum",
     "by file": "assert fl.aggregate.krum.Krum.name == 'krum'",
     "by name": "assert fl.Experiment(aggregate='krum').aggregate.name == 'krum'",
-    "by an old path": "from fedlab_widgets.nets import SuperMask, cnn",
     "by a star": "from fedlab_widgets.parts.task import *\nassert Austen and from_frame",
     "completed": "assert {'Krum', 'from_frame', 'recipe', 'FedAvg'} <= {*dir(fl)} and 'Krum' in dir(fl.aggregate)",
     "not there": "assert not (hasattr(fl, 'Krumm') or hasattr(fl.encode, 'Krum') or hasattr(fl.encode, 'krum'))",
@@ -54,7 +53,7 @@ CASES = {
     "no part": "assert 'krum' in refusal(lambda: fl.Experiment(aggregate=3))",
     "name taken": "class Krum(fl.Aggregate): pass\nassert fl.part(Krum) is fl.catalogue('aggregate')['krum']\n"
                   "assert fl.Krum is not Krum and type(fl.recipe('krum').aggregate) is fl.Krum",
-    "one family by class": "assert fl.LinUCB is fl.bandits.LinUCB and families() == {'bandits'}",
+    "one family by class": "assert fl.LinUCB and families() == {'bandits'}",
     "one family by name": "assert fl.Experiment(aggregate='flag').to_json() and families() == {'robustness'}",
     "a family's method": "assert repr(fl.Experiment(local='sub_models').method).startswith('HeteroFL')",
     "a qualified name": "assert type(fl.Experiment(aggregate='fl.flag').aggregate) is fl.Flag",
@@ -68,11 +67,8 @@ assert [*BOOK][:len(PLACES)] == [*PLACES] and BOOK['frl'].paper != BOOK['frl'].s
 setting = fl.Experiment(task=fl.Digits(), partition=fl.Shards(clients=10), rounds=1)
 assert len(fl.run(setting, progress=False).history) == 1 and not {'plotly', 'kaleido', 'ipywidgets'} & {*sys.modules}
 assert sum(len(open(module.__file__, 'rb').readlines()) for module in loaded()) <= 45_000
-fl.sweep(setting, {'method': [fl.FedAvg(), fl.Scaffold()]}, seeds=1, progress=False).figure('accuracy')
+fl.sweep(setting, {'method': [fl.FedAvg(), fl.SCAFFOLD()]}, seeds=1, progress=False).figure('accuracy')
 assert not families()""",
-    "the old path of sweeps": """
-from fedlab_widgets.sweep import Sweep, sweep
-assert fl.sweep is sweep and Sweep.table""",
     "threads": """
 from concurrent.futures import ThreadPoolExecutor
 wishes = (fl.catalogue, lambda: fl.recipe('frl'), lambda: fl.Ring, lambda: fl.check_part, fl.catalogue)

@@ -22,14 +22,14 @@ X, Y = FRAME[["a"]].to_numpy(), FRAME["out"].to_numpy()
 KEYWORDS, NEAR = TABLE["keywords"], TABLE["near"]
 # A valid value that is not the default, by the last step of a path; 3 for any other.
 VALUES = {
-    "net": "logistic", "task": "digits", "aggregate": "median", "local": "adam", "server": "momentum",
-    "partition": "iid", "privatise": "local_noise", "personalise": "fine_tune", "encode": "top_k",
-    "schedule": "lockstep",
+    "net": "logistic", "task": "digits", "aggregate": "median", "local": "adam", "server": "server_momentum",
+    "partition": "iid", "privatise": "local_dp", "personalise": "fine_tune", "encode": "top_k",
+    "schedule": "synchronous",
     "distribute": "last_sent", "fairness": ("reweigh",), "network": "access_lines", "attack": "label_flip",
-    "probe": ("gradient_inversion",), "precision": "float64", "sampler": "poisson", "readings": ("accuracy",),
+    "probe": ("gradient_inversion",), "precision": "float64", "sampler": "poisson_sampler", "readings": ("accuracy",),
     "hidden": (8, 4), "delta": 1e-6, "name": "mine", "deterministic": True, "secret_noise": True, "feedback": False,
     "evaluate": fl.Evaluation(every=3), "method": fl.FedProx(),
-    **dict.fromkeys(("momentum", "beta", "beta1", "beta2", "q", "liars", "lr", "dropout", "spread", "lr_decay",
+    **dict.fromkeys(("momentum", "beta", "beta1", "beta2", "q", "malicious", "lr", "dropout", "spread", "lr_decay",
                      "fraction", "fraction_fit"), 0.3)}
 SETTINGS = sorted({name for path, others in (*KEYWORDS.items(), *NEAR.items())
                    if not path.startswith(("task.", "run."))
@@ -75,12 +75,12 @@ def test_every_field_of_an_experiment_is_in_the_table():
 
 
 @pytest.mark.parametrize("call", [
-    fl.Experiment, DEFAULT.changed, fl.FedAvg, fl.QFedAvg, fl.Lockstep, fl.Mean,
+    fl.Experiment, DEFAULT.changed, fl.FedAvg, fl.QFedAvg, fl.Synchronous, fl.Mean,
     *(lambda f=f, **keywords: f(DEFAULT, **keywords) for f in (fl.run, fl.tune, fl.stream, fl.steps)),
     lambda **keywords: fl.sweep(DEFAULT, {"seed": [1]}, **keywords), lambda **keywords: fl.recipe("krum", **keywords),
     lambda **keywords: fl.from_arrays(X, Y, **keywords), lambda **keywords: fl.from_frame(FRAME, "out", **keywords)])
 def test_every_call_turns_a_fraction_into_a_sampler(call):
-    assert experiments(hint(call, min_fit_clients=5))["schedule.sampler.m"].schedule.sampler == fl.Fixed(m=5)
+    assert experiments(hint(call, min_fit_clients=5))["schedule.sampler.m"].schedule.sampler == fl.UniformSampler(m=5)
 
 
 @pytest.mark.parametrize(("name", "value", "changes"), [
@@ -105,14 +105,15 @@ def test_a_torch_optimiser_is_translated():
 @pytest.mark.parametrize(("cls", "name", "field"), [
     (fl.FedProx, "proximal_mu", "mu"), (fl.FedAdam, "eta", "lr"), (fl.FedYogi, "beta_1", "beta1"),
     (fl.FedAvgM, "server_momentum", "beta"), (fl.FedAvgM, "server_learning_rate", "lr"), (fl.QFedAvg, "q_param", "q"),
-    (fl.SGD, "learning_rate", "lr"), (fl.Apply, "learning_rate", "lr"), (fl.PrivateSGD, "max_grad_norm", "clip"),
-    (fl.Gaussian, "target_epsilon", "epsilon"), (fl.Poisson, "sample_rate", "q"),
+    (fl.SGD, "learning_rate", "lr"), (fl.ServerSGD, "learning_rate", "lr"), (fl.PrivateSGD, "max_grad_norm", "clip"),
+    (fl.CentralDP, "target_epsilon", "epsilon"), (fl.PoissonSampler, "sample_rate", "q"),
     (fl.Evaluation, "tol", "min_delta")])
 def test_a_part_or_method_takes_a_synonym_of_its_own_field(cls, name, field):
     assert cls(**{name: 0.3}) == cls(**{field: 0.3})
 
 
-@pytest.mark.parametrize(("cls", "name", "field"), [(fl.SGD, "step_size", "lr"), (fl.SignFlip, "attackers", "liars")])
+@pytest.mark.parametrize(("cls", "name", "field"),
+                         [(fl.SGD, "step_size", "lr"), (fl.SignFlip, "attackers", "malicious")])
 def test_a_part_names_its_own_field_for_a_near_synonym(cls, name, field):
     assert cls(**arguments(hint(cls, **{name: 0.3}))) == cls(**{field: 0.3})
 
@@ -120,7 +121,7 @@ def test_a_part_names_its_own_field_for_a_near_synonym(cls, name, field):
 def test_a_field_of_the_same_name_in_another_slot_is_not_offered():
     assert experiments(hint(fl.FedAdam, eta_l=0.3))["local.lr"] == DEFAULT.changed(**{"local.lr": 0.3})
     assert experiments(hint(fl.SGD, server_lr=0.3))["server.lr"] == DEFAULT.changed(**{"server.lr": 0.3})
-    assert experiments(hint(fl.Lockstep, num_clients=3))["partition.clients"].partition.clients == 3
+    assert experiments(hint(fl.Synchronous, num_clients=3))["partition.clients"].partition.clients == 3
 
 
 @pytest.mark.slow

@@ -8,40 +8,25 @@ import networkx
 import pytest
 
 import fedlab_widgets
-from fedlab_widgets.compat.old_paths import todays
 from fedlab_widgets.core.spec import index
 
 ROOT = Path(fedlab_widgets.__file__).parent
 FILES = set(ROOT.rglob("*.py"))
 LAYERS = ("core", "drawing", "readers", "disparity", "parts", "experiments", "engine", "runs", "studies", "sites",
           "widgets", "course", "contracts", "cli")
-# Each module of compat/ imports, and is imported, as if it were in the layer that it serves.
-COMPAT = {
+# Each module of stored/ imports, and is imported, as if it were in the layer that it serves.
+STORED = {
     "__init__": "core",
-    "earlier_adamw": "core",
     "earlier_custom_parts": "runs",
     "earlier_datasets": "readers",
-    "earlier_folders": "readers",
-    "earlier_gaps": "disparity",
-    "earlier_person_masks": "parts",
-    "earlier_scores": "core",
+    "earlier_labs": "widgets",
+    "earlier_privacy": "engine",
+    "earlier_runs": "engine",
     "earlier_tables": "readers",
     "earlier_texts": "readers",
-    "former_default": "core",
-    "former_optimiser": "studies",
-    "full_text": "core",
-    "former_partitions": "experiments",
-    "legacy": "parts",
-    "legacy_stages": "parts",
-    "moved_recipes": "experiments",
-    "old_paths": "core",
+    "migration": "core",
     "privacy_corrections": "runs",
-    "recipe_fallback": "experiments",
     "revisions": "core",
-    "sweep_edits": "studies",
-    "sweep_path": "studies",
-    "sweep_split": "studies",
-    "sweep_stored": "studies",
     "sweep_versions": "studies",
 }
 # Public methods that lead the other way: Experiment.forecast and .problems, Run.panel, and each save_page.
@@ -49,7 +34,7 @@ DOORS = {("experiments/experiment.py", "engine"), ("runs/run.py", "widgets"), ("
          ("studies/sweep_results.py", "widgets")}
 # The only places that reach research code, each inside a function: methods such as Run.samples, the two front ends of
 # the client explorer, and a correction to the privacy reports of old runs.
-LATE_IMPORTS = {"runs/run.py", "cli/__init__.py", "widgets/lab/who_is_alike.py", "compat/privacy_corrections.py"}
+LATE_IMPORTS = {"runs/run.py", "cli/__init__.py", "widgets/lab/who_is_alike.py", "stored/privacy_corrections.py"}
 
 
 def statements(node, late):
@@ -77,22 +62,29 @@ def imported(path, late=True):
 
 def test_the_top_is_these_folders():
     assert {p.name for p in ROOT.iterdir() if p.is_dir() and p.name not in ("__pycache__", "data", "notebooks")} == {
-        *LAYERS, "compat", "contrib"}
+        *LAYERS, "stored", "contrib"}
     assert {p.name for p in ROOT.glob("*.py")} == {"__init__.py", "__main__.py"}
 
 
-def test_every_compatibility_module_has_a_layer():
-    assert {path.stem for path in (ROOT / "compat").rglob("*.py")} <= COMPAT.keys()
-    assert set(COMPAT.values()) <= set(LAYERS)
+def test_every_module_for_stored_data_has_a_layer():
+    assert {path.stem for path in (ROOT / "stored").rglob("*.py")} <= STORED.keys()
+    assert set(STORED.values()) <= set(LAYERS)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("layer", ["core", "engine"])
+def test_training_loads_nothing_for_stored_data(layer):
+    paths = (ROOT / layer).rglob("*.py")
+    assert [path.name for path in paths if any(names[0] == "stored" for names in imported(path, late=False))] == []
 
 
 def layer_of(names):
-    return COMPAT[names[1]] if names[0] == "compat" else names[0]
+    return STORED[names[1]] if names[0] == "stored" else names[0]
 
 
 def files_of(layer):
-    compat = [path for path in (ROOT / "compat").glob("*.py") if COMPAT[path.stem] == layer]
-    return [*(ROOT / layer).rglob("*.py"), *compat]
+    stored = [path for path in (ROOT / "stored").glob("*.py") if STORED[path.stem] == layer]
+    return [*(ROOT / layer).rglob("*.py"), *stored]
 
 
 @pytest.mark.slow
@@ -138,10 +130,9 @@ def test_what_is_below_the_facade_does_not_import_it(folder):
 
 
 def is_research(names):
-    """Whether an import leads to contrib, also by an old path or by a part's name in its slot's folder."""
-    moved = [todays(".".join(names[:end])) or "" for end in range(2, len(names) + 1)]
+    """Whether an import leads to contrib, also by a part's name in its slot's folder."""
     part = index.CLASSES.get(names[-1]) if names[0] == "parts" and len(names) == 3 else None
-    return any(path.startswith("contrib") for path in (names[0], *moved)) or part and index.family_of(part.module)
+    return names[0] == "contrib" or part and index.family_of(part.module)
 
 
 @pytest.mark.slow

@@ -6,10 +6,10 @@ from torch import nn
 from torch.nn import functional as F
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.data.model_io import main_output
 from fedlab_widgets.core.user_code.model_head import head_names
 from fedlab_widgets.engine.build_world import world_of
+from tests.small_recipes import small_recipe
 
 S, L, CPU = nn.Sequential, nn.Linear, torch.device("cpu")
 X = torch.randn(48, 6, generator=torch.Generator().manual_seed(0))
@@ -81,7 +81,7 @@ MODELS = {
 
 
 def fedper(net, name="fedper", **changes):
-    e = former_recipe(name)   # it trains all clients in every round
+    e = small_recipe(name)   # it trains all clients in every round
     return e.changed(task=fl.from_arrays(X, Y), net=net, partition=fl.IID(clients=2), rounds=2, **changes)
 
 
@@ -104,12 +104,12 @@ def test_exactly_the_head_differs_between_clients(name, case, tmp_path):
 
 @pytest.mark.parametrize("net", [fl.MLP(hidden=(8, 8)), fl.CNN(), fl.Logistic()], ids=lambda net: net.name)
 def test_the_head_of_a_built_in_model_is_its_last_layer(net):
-    layout = world_of(former_recipe("fedper").changed(net=net), CPU).layout
+    layout = world_of(small_recipe("fedper").changed(net=net), CPU).layout
     assert layout.head == set(layout.names[-2:])
 
 
 def test_the_recipe_keeps_the_layer_that_it_kept_by_number():
-    e = former_recipe("fedper")
+    e = small_recipe("fedper")
     assert world_of(e, CPU).sent == world_of(e.changed(**{"distribute.layers": ("3.*",)}), CPU).sent
 
 

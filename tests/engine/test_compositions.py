@@ -30,15 +30,15 @@ CORRECT = {"nothing": (), "proximal": (fl.Proximal(mu=STRENGTH),), "scaffold": (
 
 LATE = {"distribute": fl.LastSent()}
 SCHEDULE = {   # how often a client comes for sure or on average, and whether it counts by that; power of the discount
-    "all": ({"schedule": fl.Lockstep()}, None),
-    "three of five": ({"schedule": fl.Lockstep(sampler=fl.Fixed(m=3))}, None),
-    "drop-out": ({"schedule": fl.Lockstep(dropout=0.4)}, None),
+    "all": ({"schedule": fl.Synchronous()}, None),
+    "three of five": ({"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=3))}, None),
+    "drop-out": ({"schedule": fl.Synchronous(dropout=0.4)}, None),
     "ticks": ({"schedule": fl.FixedTick(every=0.25, spread=0.8)} | LATE, (True, 0)),
     "ticks, discounted": ({"schedule": fl.FixedTick(every=0.25, spread=0.8, staleness=1.5, weights="identical")} | LATE,
                           (False, 1.5)),
-    "buffer": ({"schedule": fl.Buffer(size=3)} | LATE, (True, 0)),
-    "buffer, discounted": ({"schedule": fl.Buffer(size=3, staleness=0.5)} | LATE, (True, 0.5)),
-    "buffer of all": ({"schedule": fl.Buffer(size=5, spread=0.0, weights="identical")} | LATE, (False, 0)),
+    "buffer": ({"schedule": fl.BufferedAsync(size=3)} | LATE, (True, 0)),
+    "buffer, discounted": ({"schedule": fl.BufferedAsync(size=3, staleness=0.5)} | LATE, (True, 0.5)),
+    "buffer of all": ({"schedule": fl.BufferedAsync(size=5, spread=0.0, weights="identical")} | LATE, (False, 0)),
 }
 
 

@@ -8,7 +8,6 @@ from torch import nn
 from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.revisions import REVISION, Change
 from fedlab_widgets.core import kernels
 from fedlab_widgets.runs.preparation import ready
 
@@ -45,14 +44,14 @@ def check(monkeypatch):
     calls, call = [], kernels.Kernel.__call__
     monkeypatch.setattr(kernels.Kernel, "__call__", lambda *given: (calls.append(given), call(*given)))
 
-    def compare(name, local, revision=REVISION, precision="float64", sizes=(17, 5), **changes):
+    def compare(name, local, precision="float64", sizes=(17, 5), **changes):
         torch.manual_seed(0)
         *clients, test = (TensorDataset(torch.randn(n, *SHAPE), torch.arange(n) % 3) for n in (*sizes, 6))
         net = nn.Sequential(*MODELS[name][0](), nn.LazyLinear(3))
         net(torch.zeros(1, *SHAPE))
         e = fl.Experiment(task=fl.from_datasets(clients, test=test, validation=0), net=net, local=local,
                           precision=precision, **changes)
-        plan, executor = ready(e, None, "cpu", revision=revision)
+        plan, executor = ready(e, None, "cpu")
         expected = one_round(replace(plan, world=plan.world.as_plain("as the reference")), fl.OneByOne(plain=True))
         torch.testing.assert_close(one_round(plan, executor), expected, rtol=0,
                                    atol=1e-11 if precision == "float64" else 1e-4)
@@ -84,9 +83,3 @@ def test_settings(check, local, changes, whole):
 def test_a_batch_of_several_blocks(check):
     local = fl.PrivateSGD(batch=165, clip=0.9, noise_multiplier=1.0, secret_noise=False)
     assert check("opacus", local, sizes=(165,)) == (False, 2)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("local", [SGD, PRIVATE])
-def test_earlier_runs_keep_their_rounding(check, local):
-    assert check("lenet", local, Change.CONVOLUTION_KERNELS.previous_revision) == (False, 0)

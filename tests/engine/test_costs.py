@@ -69,9 +69,9 @@ LARGE = {
     "full-batch": {"local": fl.SGD(steps=1, batch=None)},
     "scaffold-topk": {"local": fl.SGD(steps=1, batch=1, correct=(fl.ControlVariate(),)), "encode": fl.TopK(),
                       "aggregate": fl.Mean(weights="uniform")},
-    "kept-median-liars": {"distribute": fl.KeepLayers(layers=("1.bias",)), "aggregate": fl.Median(),
-                          "attack": fl.SignFlip(liars=0.2)},
-    "private": {"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
+    "kept-median-liars": {"distribute": fl.LocalLayers(layers=("1.bias",)), "aggregate": fl.Median(),
+                          "attack": fl.SignFlip(malicious=0.2)},
+    "private": {"privatise": fl.CentralDP(), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
 }
 
 
@@ -84,7 +84,7 @@ def test_a_round_costs_the_same_for_a_thousand_clients_and_for_two_hundred_thous
     seen = []
     for N in (1_000, 200_000):
         e = fl.Experiment(**{"task": many_rows, "net": fl.Logistic(), "partition": fl.IID(clients=N), "rounds": 5,
-                             "schedule": fl.Lockstep(sampler=fl.Fixed(m=10)),
+                             "schedule": fl.Synchronous(sampler=fl.UniformSampler(m=10)),
                              "local": fl.SGD(steps=1, batch=1)} | LARGE[name])
         with one_thread():
             plan = prepare(e, world_of(e, torch.device("cpu")))
@@ -107,7 +107,7 @@ def test_a_round_costs_the_same_for_a_thousand_clients_and_for_two_hundred_thous
 
 def test_a_panel_of_clients_is_read_not_all(some):
     e = some(partition=fl.IID(clients=50), evaluate=fl.Evaluation(clients=7), rounds=1,
-             schedule=fl.Lockstep(sampler=fl.Fixed(m=3)))
+             schedule=fl.Synchronous(sampler=fl.UniformSampler(m=3)))
     started = next(fl.stream(e))
     assert isinstance(started, Started) and len(started.clients) == 7
     read = [event for event in fl.stream(e) if isinstance(event, Evaluated) and event.counts]

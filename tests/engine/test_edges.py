@@ -25,13 +25,13 @@ def models(steps):
 
 def rare(some, **fields):
     return some(partition=fl.Dirichlet(clients=6, alpha=0.4), rounds=12, precision="float64",
-                evaluate=fl.Evaluation(every=100), schedule=fl.Lockstep(sampler=fl.Poisson(q=0.15)), **fields)
+                evaluate=fl.Evaluation(every=100), schedule=fl.Synchronous(sampler=fl.PoissonSampler(q=0.15)), **fields)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fields", [{}, {"aggregate": fl.Median()}, {"encode": fl.TopK()}, SCAFFOLD,
                                     {"attack": fl.SignFlip()}, {"server": fl.Adaptive()},
-                                    {"distribute": fl.KeepLayers(layers=("1.*",))}], ids=str)
+                                    {"distribute": fl.LocalLayers(layers=("1.*",))}], ids=str)
 def test_a_round_with_nobody_is_skipped_with_a_word(some, played, fields):
     plan, steps = played(rare(some, **fields), fl.Stacked(4))
     model, events = models(steps) | {0: begin(plan).model}, [event for event, _ in steps]
@@ -64,7 +64,7 @@ def test_a_client_without_samples_is_left_out_of_the_training_loss(line):
 
 @pytest.mark.slow
 def test_an_empty_private_round_releases_noise_only(some, played):
-    e = rare(some, privatise=fl.Gaussian(clip=0.5, noise_multiplier=0.8, delta=1e-5, secret_noise=False),
+    e = rare(some, privatise=fl.CentralDP(clip=0.5, noise_multiplier=0.8, delta=1e-5, secret_noise=False),
              aggregate=fl.Mean(weights="uniform", denominator="expected"))
     plan, steps = played(e, fl.Stacked(4))
     model = models(steps) | {0: begin(plan).model}
@@ -82,7 +82,7 @@ def test_an_empty_private_round_releases_noise_only(some, played):
 @pytest.mark.parametrize("fields", [{}, {"aggregate": fl.Median()}, SCAFFOLD], ids=["mean", "median", "c"])
 def test_one_client(some, played, fields):
     """Whatever is combined of one row is that row: the model is the client's own end."""
-    e = some(partition=fl.IID(clients=1), schedule=fl.Lockstep(), precision="float64", rounds=1, **fields)
+    e = some(partition=fl.IID(clients=1), schedule=fl.Synchronous(), precision="float64", rounds=1, **fields)
     plan, steps = played(e, fl.Stacked(4))
     state = begin(plan)
     cohort = e.schedule.next(plan.world, state)[0]
@@ -126,7 +126,7 @@ def test_the_folder_of_an_exploded_run_keeps_its_rounds(some, tmp_path):
 
 @pytest.mark.parametrize("layers", [("*",), ("1.weight",)])
 def test_layers_that_stay_at_home_may_not_run_away_either(some, played, layers):
-    e = exploding(some).changed(distribute=fl.KeepLayers(layers=layers))
+    e = exploding(some).changed(distribute=fl.LocalLayers(layers=layers))
     _, steps = played(e, fl.Stacked(4))
     failed, state = steps[-1]
     assert isinstance(failed, Failed) and failed.round == 1
@@ -146,7 +146,7 @@ def copied(state):
 
 
 STOPPING = SCAFFOLD | {"encode": fl.TopK(fraction=0.3), "server": fl.Adaptive(), "rounds": 3,
-                                  "distribute": fl.KeepLayers(layers=("3.*",))}
+                                  "distribute": fl.LocalLayers(layers=("3.*",))}
 
 
 @pytest.mark.slow
@@ -188,7 +188,7 @@ def test_a_stop_drops_the_round_in_flight(some, played):
 
 def test_a_stop_inside_a_client(some, played):
     """One client with many steps: the flag is looked at every few of them, not only between chunks."""
-    e = some(partition=fl.IID(clients=1), schedule=fl.Lockstep(), local=fl.SGD(steps=100), rounds=1)
+    e = some(partition=fl.IID(clients=1), schedule=fl.Synchronous(), local=fl.SGD(steps=100), rounds=1)
     looks = []
     played(e, fl.Stacked(1), stop=lambda: looks.append(1))
     assert len(looks) > 10

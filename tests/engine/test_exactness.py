@@ -68,11 +68,11 @@ METHODS = {
     "scaffold": {"local": fl.SGD(batch=16, correct=(fl.ControlVariate(),)), "aggregate": fl.Mean(weights="uniform")},
     "prox-topk-median": {"local": fl.SGD(batch=16, correct=(fl.Proximal(mu=0.1),)), "encode": fl.TopK(fraction=0.2),
                          "aggregate": fl.Median()},
-    "attacks-adam": {"attack": fl.SignFlip(liars=0.3), "server": fl.Adaptive()},
-    "flip-kept": {"attack": fl.LabelFlip(liars=(1, 4)), "distribute": fl.KeepLayers(layers=("3.*",))},
-    "private": {"privatise": fl.Gaussian(clip=0.5, noise_multiplier=1.0, secret_noise=False),
+    "attacks-adam": {"attack": fl.SignFlip(malicious=0.3), "server": fl.Adaptive()},
+    "flip-kept": {"attack": fl.LabelFlip(malicious=(1, 4)), "distribute": fl.LocalLayers(layers=("3.*",))},
+    "private": {"privatise": fl.CentralDP(clip=0.5, noise_multiplier=1.0, secret_noise=False),
                 "aggregate": fl.Mean(weights="uniform", denominator="expected"),
-                "schedule": fl.Lockstep(sampler=fl.Full()), "partition": fl.Dirichlet(clients=8, alpha=0.4)},
+                "schedule": fl.Synchronous(sampler=fl.AllClients()), "partition": fl.Dirichlet(clients=8, alpha=0.4)},
 }
 
 
@@ -147,7 +147,7 @@ def test_blocks_do_not_depend_on_the_chunk(count, chunk):
 @pytest.mark.parametrize("aggregate", [fl.Mean(), fl.Mean(weights="uniform"), fl.Median()], ids=repr)
 def test_the_fold_of_given_rows_is_the_same_in_any_chunk(some, played, aggregate):
     """33 clients send the same rows, in chunks of 1, 7, 16 and 33; more than one block really is folded."""
-    e = some(partition=fl.IID(clients=33), schedule=fl.Lockstep(), aggregate=aggregate)
+    e = some(partition=fl.IID(clients=33), schedule=fl.Synchronous(), aggregate=aggregate)
     plan, _ = played(e.changed(rounds=1), fl.Stacked(11))
     cohort = e.schedule.next(plan.world, begin(plan))[0]
     rows = seeds.normals(seeds.keys(1, "rows", 0, torch.arange(33)), plan.space.width)
@@ -163,7 +163,7 @@ def test_the_fold_of_given_rows_is_the_same_in_any_chunk(some, played, aggregate
 
 @pytest.mark.slow
 def test_runs_of_33_clients(some, outcome):
-    e = some(partition=fl.IID(clients=33), schedule=fl.Lockstep(), rounds=1)
+    e = some(partition=fl.IID(clients=33), schedule=fl.Synchronous(), rounds=1)
     model, events = outcome(e, fl.Stacked(33))
     other, said = outcome(e, fl.Stacked(7))
     assert torch.equal(other, model) and said == events
@@ -192,7 +192,7 @@ def test_permuted_clients(some, played, method):
     """With full batches the order of the rows plays no part: only the folds see the clients in another order."""
     order = (7, 2, 19, 0, 11, 5, 1, 16, 3, 18, 9, 4, 12, 10, 6, 13, 17, 8, 14, 15)
     correct, weights = ((fl.ControlVariate(),), "uniform") if method == "scaffold" else ((), "samples")
-    e = some(partition=Renamed(order=tuple(range(20))), schedule=fl.Lockstep(), precision="float64",
+    e = some(partition=Renamed(order=tuple(range(20))), schedule=fl.Synchronous(), precision="float64",
              local=fl.SGD(batch=None, epochs=3, correct=correct), aggregate=fl.Mean(weights=weights),
              evaluate=fl.Evaluation(validation=0))   # a stratified split rounds in the order of the clients
     plan, steps = played(e, fl.Stacked(6))
@@ -213,7 +213,8 @@ import torch
 torch.set_num_threads(2); torch.manual_seed(3); torch.rand(5)
 import fedlab_widgets as fl
 e = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(16,)), partition=fl.Dirichlet(clients=30), rounds=2, seed=9,
-                  schedule=fl.Lockstep(sampler=fl.Poisson(q=0.3), dropout=0.2), attack=fl.SignFlip(liars=0.2))
+                  schedule=fl.Synchronous(sampler=fl.PoissonSampler(q=0.3), dropout=0.2),
+                  attack=fl.SignFlip(malicious=0.2))
 said = [event.fixed() for event in fl.stream(e, executor=fl.Stacked(5))]
 """
 

@@ -33,18 +33,19 @@ def mean(updates, weights):
 
 
 COMPOSITIONS = {
-    "sampling": {"schedule": fl.Lockstep(sampler=fl.Poisson(q=0.5))}, "partition": {"partition": fl.Rotated()},
+    "sampling": {"schedule": fl.Synchronous(sampler=fl.PoissonSampler(q=0.5))},
+    "partition": {"partition": fl.Rotated()},
     "backdoor": {"attack": fl.Backdoor()}, "alie": {"attack": fl.ALIE()}, "codec": {"encode": fl.Quantise()},
-    "central dp": {"privatise": fl.Gaussian(secret_noise=False),
+    "central dp": {"privatise": fl.CentralDP(secret_noise=False),
                    "aggregate": fl.Mean(weights="uniform", denominator="expected")},
-    "local dp": {"privatise": fl.LocalNoise(secret_noise=False)},
-    "personal layers": {"distribute": fl.KeepLayers(layers=["3.*"])}}
+    "local dp": {"privatise": fl.LocalDP(secret_noise=False)},
+    "personal layers": {"distribute": fl.LocalLayers(layers=["3.*"])}}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("changes", COMPOSITIONS.values(), ids=COMPOSITIONS)
 def test_functions_compose_like_the_built_in_parts(some, changes, tmp_path):
-    e = some(local=fl.SGD(epochs=1), precision="float64", schedule=fl.Lockstep(), partition=fl.Dirichlet(clients=5))
+    e = some(local=fl.SGD(epochs=1), precision="float64", schedule=fl.Synchronous(), partition=fl.Dirichlet(clients=5))
     built_in = fl.run(e.changed(**changes), tmp_path / "built-in")
     own = fl.run(e.changed(**{"local": sgd, "aggregate": mean} | changes), tmp_path / "own")
     torch.testing.assert_close(own.tensor("model"), built_in.tensor("model"), atol=1e-9, rtol=0)
@@ -53,7 +54,7 @@ def test_functions_compose_like_the_built_in_parts(some, changes, tmp_path):
 
 
 def test_central_dp_refuses_a_rule_of_unknown_sensitivity(some, refused):
-    refused(lambda: some(aggregate=mean, privatise=fl.Gaussian()), "no known bound")
+    refused(lambda: some(aggregate=mean, privatise=fl.CentralDP()), "no known bound")
 
 
 @pytest.mark.slow
@@ -74,7 +75,7 @@ def test_a_loader_built_on_the_clients_dataset_is_poisoned_too():
     def train(model, loader, client):
         labels[client.id] = next(iter(DataLoader(loader.dataset, 99, shuffle=True)))[1].bincount().tolist()
 
-    list(fl.stream(experiment("mlp").changed(local=train, attack=fl.LabelFlip(liars=(2,)))))
+    list(fl.stream(experiment("mlp").changed(local=train, attack=fl.LabelFlip(malicious=(2,)))))
     assert labels[1] == [5, 4, 4] and labels[2] == [2, 2, 3]
 
 
@@ -93,8 +94,9 @@ def test_a_run_neither_uses_nor_changes_the_callers_generators(tmp_path, same_bi
 
 @pytest.mark.slow
 @pytest.mark.parametrize("base, hooks, path, name", [
-    (fl.Correct, ["batch"], "local.correct", "dropout"), (fl.Correct, ["grad", "affine"], "local.correct", "mlp"),
-    (fl.Proximal, ["grad"], "local.correct", "mlp"), (fl.Fairness, ["penalty"], "fairness", "mlp"),
+    (fl.Correct, ["batch"], "local.correct", "dropout"),
+    (fl.Correct, ["step_gradient", "affine"], "local.correct", "mlp"),
+    (fl.Proximal, ["step_gradient"], "local.correct", "mlp"), (fl.Fairness, ["penalty"], "fairness", "mlp"),
     (fl.Fairness, ["rows"], "fairness", "dropout"), (fl.Attack, ["poison"], "attack", "dropout"),
     (fl.SignFlip, ["poison"], "attack", "mlp"), (fl.AdamW, ["step"], "local", "mlp"),
     (fl.AdamW, ["step"], "local", "dropout")])

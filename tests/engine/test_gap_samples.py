@@ -1,14 +1,11 @@
 """Global gaps use all the held-out samples that they can, and no tiny group decides them."""
 
-import math
-
 import numpy as np
 import pandas as pd
 import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.revisions import REVISION, Change
 from fedlab_widgets.core.events import from_json
 from fedlab_widgets.core.types import Tables
 from fedlab_widgets.disparity.gap_sources import GapSource
@@ -22,7 +19,6 @@ from fedlab_widgets.runs.report.run_metrics import final_values
 from fedlab_widgets.runs.report.summaries import disparity_summary
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-EARLIER = Change.GAPS_OF_ALL_CLIENTS.previous_revision
 
 
 def people():
@@ -39,8 +35,8 @@ def setting(frame=None, **options):
     return e.changed(**{"evaluate.clients": 5})
 
 
-def evaluated(e, revision=REVISION):
-    plan = prepare(e, world_of(e, torch.device("cpu"), revision))
+def evaluated(e):
+    plan = prepare(e, world_of(e, torch.device("cpu")))
     return from_json(evaluation.readings(e, evaluation.measure(plan, begin(plan)), 1).to_json())
 
 
@@ -84,7 +80,6 @@ def test_gaps_do_not_depend_on_the_number_of_evaluation_clients(metric):
     assert group_counts(some).tolist() == group_counts(everybody).tolist()
     for name in everybody.metrics.keys() & gap_samples.GAP_METRICS:
         assert some.metrics[name] == pytest.approx(everybody.metrics[name])
-    assert group_counts(evaluated(e, EARLIER)).sum() == 100
 
 
 def test_the_groups_table_is_recorded_when_that_of_the_clients_is_too_large(monkeypatch):
@@ -112,21 +107,20 @@ def test_every_report_has_the_gap_of_the_test_set(fairness, tmp_path):
 
 
 @pytest.mark.parametrize(
-    "selected, sizes, gap, earlier",
+    "selected, sizes, gap",
     [
-        ((30, 40, 0), (100, 100, 0), 0.1, math.nan),
-        ((30, 40, 1), (100, 100, 1), 0.1, 0.7),
-        ((30, 40, 19), (100, 100, 19), 0.7, 0.7),  # small, but beyond chance
-        ((3, 4, 1), (10, 10, 1), 0.1, 0.7),
-        ((3, 4, 6), (10, 10, 8), 0.45, 0.45),
+        ((30, 40, 0), (100, 100, 0), 0.1),
+        ((30, 40, 1), (100, 100, 1), 0.1),
+        ((30, 40, 19), (100, 100, 19), 0.7),  # small, but beyond chance
+        ((3, 4, 1), (10, 10, 1), 0.1),
+        ((3, 4, 6), (10, 10, 8), 0.45),
     ],
 )
-def test_a_tiny_group_neither_blanks_nor_decides_a_gap(selected, sizes, gap, earlier):
+def test_a_tiny_group_neither_blanks_nor_decides_a_gap(selected, sizes, gap):
     counts = torch.tensor([[[[0, 0], [n - k, k]] for k, n in zip(selected, sizes, strict=True)]])
-    for revision, expected in ((REVISION, gap), (EARLIER, earlier)):
-        tables = Tables(torch.arange(1), counts, torch.zeros(1), counts[0], 0.0, (*"abc",), 1, revision=revision)
-        found = fl.Gaps().read(tables)
-        assert [found["parity_gap"], found["opportunity_gap"]] == pytest.approx([expected] * 2, nan_ok=True)
+    tables = Tables(torch.arange(1), counts, torch.zeros(1), counts[0], 0.0, (*"abc",), 1)
+    found = fl.Gaps().read(tables)
+    assert [found["parity_gap"], found["opportunity_gap"]] == pytest.approx([gap] * 2)
     assert gap_columns(counts.numpy(), "abc", 1)["apart"] == pytest.approx(gap)
 
 

@@ -8,7 +8,6 @@ from torch import nn
 from torch.nn import functional as F
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.revisions import Change
 from fedlab_widgets.core.evaluation.personal_rows import as_flat_models
 from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.metrics.scoring import _batch_size
@@ -103,14 +102,13 @@ def test_own_training_is_evaluated_like_built_in_training(net, loss):
     assert_measures_like_plain(own)
 
 
-def test_plain_executors_earlier_runs_and_other_models_get_no_fast_path():
+def test_plain_executors_and_other_models_get_no_fast_path():
     e = experiment(NETS["dropout"], local=train)
     world = ready(e, None, "cpu")[0].world
     assert not world.unoptimised
     assert world.with_net(cnn()).unoptimised
     assert replace(world, net=cnn()).unoptimised
     assert ready(e, fl.OneByOne(plain=True), "cpu")[0].world.unoptimised
-    assert ready(e, None, "cpu", revision=Change.INDEPENDENT_EVALUATION.previous_revision)[0].world.unoptimised
 
 
 @pytest.mark.slow

@@ -120,7 +120,7 @@ def experiment(net=MLP[0], method="fedavg", clients=7, asked=4, **local):
     correct = {"fedavg": (), "fedprox": (fl.Proximal(mu=MU),), "scaffold": (fl.ControlVariate(),)}[method]
     return fl.Experiment(
         task=DIGITS, net=net, partition=fl.Dirichlet(clients=clients, alpha=0.3), rounds=ROUNDS, seed=11,
-        schedule=fl.Lockstep(sampler=fl.Fixed(m=asked)), precision="float64",
+        schedule=fl.Synchronous(sampler=fl.UniformSampler(m=asked)), precision="float64",
         local=fl.SGD(correct=correct, **{"lr": 0.1, "batch": 16, "epochs": None if "steps" in local else 1} | local),
         aggregate=fl.Mean(weights="uniform" if method == "scaffold" else "samples"),
         evaluate=fl.Evaluation(every=100))
@@ -181,7 +181,8 @@ def test_full_participation_of_many_clients():
 
 def test_server_step_size():
     e = experiment()
-    whole, half = (engine_models(e.changed(server=fl.Apply(lr=lr), rounds=1), fl.Stacked(3))[1] for lr in (1.0, 0.5))
+    whole, half = (engine_models(e.changed(server=fl.ServerSGD(lr=lr), rounds=1), fl.Stacked(3))[1]
+                   for lr in (1.0, 0.5))
     for name, start in whole[0].items():
         assert torch.allclose(half[1][name] - start, 0.5 * (whole[1][name] - start), rtol=0, atol=1e-15)
 

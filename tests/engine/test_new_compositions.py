@@ -11,16 +11,16 @@ WEIGHTS = 64 * 16 + 16 + 16 * 10 + 10   # 8 x 8 pixels, 16 units, 10 digits
 MODEL = 4 * WEIGHTS                     # bytes
 ALL = CLIENTS * MODEL
 
-BUCKETS = {"aggregate": fl.Bucketing(then=fl.Flag()), "attack": fl.SignFlip(liars=(3,))}
+BUCKETS = {"aggregate": fl.Bucketing(then=fl.Flag()), "attack": fl.SignFlip(malicious=(3,))}
 SYBILWALL = {"aggregate": fl.SybilWall(topology=fl.Ring(), variance="all"),
              "distribute": fl.OwnModels(begin="independent")}
 TREE = {"network": fl.AggregatorTree(nodes=3, capacity=4, fan_in=2)}
-SUMS = {"encode": "secure_sum", "aggregate": fl.Mean(weights="uniform")}
+SUMS = {"encode": "secure_aggregation", "aggregate": fl.Mean(weights="uniform")}
 
 
 @pytest.fixture
 def composed(some):
-    return lambda fields: some(**{"schedule": fl.Lockstep(), "partition": fl.IID(clients=CLIENTS), "rounds": ROUNDS,
+    return lambda fields: some(**{"schedule": fl.Synchronous(), "partition": fl.IID(clients=CLIENTS), "rounds": ROUNDS,
                                   "local": fl.SGD(batch=16, lr=0.1, epochs=2)} | fields)
 
 
@@ -55,12 +55,12 @@ def test_what_goes_together(composed, stopped, same_bits, facts, tmp_path, field
 
 
 @pytest.mark.parametrize("fields, why", [
-    (TREE | BUCKETS, "bucketing needs all of them in one place"),
-    (TREE | SYBILWALL, "sybil_wall needs all of them in one place"),
-    (TREE | {"schedule": fl.Modest()}, "schedule = modest is asynchronous"),
-    (SYBILWALL | {"schedule": fl.Modest()}, "sybil_wall keeps state between rounds"),
+    (TREE | BUCKETS, "Bucketing needs all of them in one place"),
+    (TREE | SYBILWALL, "SybilWall needs all of them in one place"),
+    (TREE | {"schedule": fl.Modest()}, "schedule = Modest is asynchronous"),
+    (SYBILWALL | {"schedule": fl.Modest()}, "SybilWall keeps state between rounds"),
     (SYBILWALL | {"local": fl.SGD(correct=(fl.ControlVariate(),))}, "also sends control"),
-    (BUCKETS | {"encode": "secure_sum"}, "bucketing needs individual updates"),
+    (BUCKETS | {"encode": "secure_aggregation"}, "Bucketing needs individual updates"),
 ], ids=["tree, buckets", "tree, sybilwall", "tree, modest", "modest, sybilwall", "sybilwall, scaffold",
         "secure sums, buckets"])
 def test_what_does_not_says_why(composed, refused, fields, why):

@@ -173,8 +173,9 @@ def test_scaffold_and_fednova_with_momentum(method, plain, tmp_path):
     {"local": fl.AdamW(steps=5, batch=BATCH, clip=0.3, keep=True)},
     {"local": fl.PrivateSGD(batch=4, noise_multiplier=1.0)},
     {"local.correct": [fl.Contrastive()], "local.clip": 0.3}, {"fairness": [fl.Reweigh(), fl.ParityPenalty()]},
-    {"fairness": fl.QFFL()}, {"attack": fl.LabelFlip(liars=(1,))}, {"personalise": fl.OwnModel(), "local": fl.Adam()},
-    {"local": fl.HeadThenBody(), "distribute": fl.KeepLayers(layers=["3.*"])}], ids=lambda changes: ",".join(changes))
+    {"fairness": fl.QFFL()}, {"attack": fl.LabelFlip(malicious=(1,))},
+    {"personalise": fl.OwnModel(), "local": fl.Adam()},
+    {"local": fl.HeadThenBody(), "distribute": fl.LocalLayers(layers=["3.*"])}], ids=lambda changes: ",".join(changes))
 def test_methods_agree_on_the_plain_and_fused_paths(changes, tmp_path):
     e = fl.Experiment(task=fl.TwoGaussians(rows=100), partition=fl.Quantity(clients=3), net=fl.MLP(hidden=(4,)),
                       rounds=2, precision="float64", evaluate=fl.Evaluation(readings=[fl.Accuracy()]))
@@ -200,7 +201,7 @@ def test_running_statistics_are_counted_in_bytes(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("changes", [{"server": fl.Momentum(lr=5)}, {"encode": fl.TopK()},
+@pytest.mark.parametrize("changes", [{"server": fl.ServerMomentum(lr=5)}, {"encode": fl.TopK()},
                                      {"local.correct": [fl.NormaliseSteps()]}], ids=str)
 def test_running_statistics_bypass_optimisers_and_codecs(changes, tmp_path):
     e = experiment("batch norm 1d").changed(rounds=1)
@@ -232,9 +233,10 @@ def test_fedbn_keeps_statistics_and_affine_parameters_local(name, tmp_path, refu
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 @pytest.mark.parametrize("changes", [
-    {"privatise": fl.Gaussian(noise_multiplier=1.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
-    {"privatise": fl.LocalNoise(noise_multiplier=1.0)}, {"local": fl.PrivateSGD(noise_multiplier=1.0)},
-    {"encode": fl.SecureSum(), "aggregate": fl.Mean(weights="uniform")}], ids=["central", "local", "dp-sgd", "secure"])
+    {"privatise": fl.CentralDP(noise_multiplier=1.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
+    {"privatise": fl.LocalDP(noise_multiplier=1.0)}, {"local": fl.PrivateSGD(noise_multiplier=1.0)},
+    {"encode": fl.SecureAggregation(), "aggregate": fl.Mean(weights="uniform")}],
+                         ids=["central", "local", "dp-sgd", "secure"])
 def test_privacy_refuses_running_statistics_and_the_offered_fix_works(changes, tmp_path, refused):
     e = experiment("batch norm and dropout").changed(rounds=1, **changes)
     refused(lambda: fl.run(e, tmp_path / "run"), "GroupNorm", "replace_batch_norm")
@@ -277,9 +279,9 @@ def test_menu_models_have_their_usual_size(net, inputs, outputs, count):
     assert sum(p.numel() for p in model.parameters()) == count
 
 
-@pytest.mark.filterwarnings("ignore:net = lora adapts linear layers")
+@pytest.mark.filterwarnings("ignore:net = LoRA adapts linear layers")
 @pytest.mark.slow
-@pytest.mark.parametrize("wrapper", [fl.Lora, fl.SoftMask, fl.SharedWeights, fl.Xavier])
+@pytest.mark.parametrize("wrapper", [fl.LoRA, fl.SoftMask, fl.SharedWeights, fl.Xavier])
 def test_wrappers_pass_dict_inputs_on_and_leave_the_module_alone(wrapper, tmp_path):
     model = build("dict in and out")
     before = fingerprint(model)

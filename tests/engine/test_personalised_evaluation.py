@@ -38,7 +38,7 @@ class Augmented(Dataset):
 
 def setting(**changes):
     return fl.Experiment(task=fl.from_arrays(X, Y, group=GROUP), partition=fl.IID(clients=7), net=fl.MLP(hidden=(6,)),
-                         schedule=fl.Lockstep(sampler=fl.Fixed(m=2)), rounds=2, local=fl.SGD(epochs=1),
+                         schedule=fl.Synchronous(sampler=fl.UniformSampler(m=2)), rounds=2, local=fl.SGD(epochs=1),
                          evaluate=fl.Evaluation(readings=(fl.Accuracy(),))).changed(**changes)
 
 
@@ -75,7 +75,7 @@ SETTINGS = {
     "random test set": lambda: {"task": fl.from_datasets(Augmented(), test=Augmented())},
     "no validation": lambda: {"task": fl.from_arrays(X, X[:, 0], group=GROUP), "evaluate.validation": 0},
     "thresholds": lambda: {"fairness": (fl.FairThresholds(scope="local"),)},
-    "attack": lambda: {"attack": fl.Backdoor(liars=(0, 1))},
+    "attack": lambda: {"attack": fl.Backdoor(malicious=(0, 1))},
 }
 
 
@@ -151,7 +151,7 @@ def test_a_saved_spec_keeps_its_default():
     del saved["evaluate"]["test_personalised"]
     earlier = fl.Experiment.from_json(json.dumps(saved))
     assert fl.Experiment.from_json(e.to_json()) == e and earlier.evaluate.test_personalised == "always"
-    assert same_settings(earlier, e) and not same_settings(e, earlier)
+    assert not same_settings(earlier, e)
 
 
 def test_large_client_states_wait_for_the_end_of_the_round_on_disk(monkeypatch):
@@ -160,4 +160,4 @@ def test_large_client_states_wait_for_the_end_of_the_round_on_disk(monkeypatch):
     monkeypatch.setattr(client_table, "HELD", 100)
     monkeypatch.setattr(Round, "held", lambda *args: held.append(original(*args)) or held[-1])
     assert torch.equal(plan.models(toy.run(plan, 3)[0], plan.panel), expected)
-    assert {write.name for write in held if isinstance(write.rows, client_table.Table)} == {"model"}
+    assert {write.name for write in held if isinstance(write.rows, client_table.ClientTable)} == {"model"}

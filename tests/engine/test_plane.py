@@ -74,6 +74,6 @@ def test_the_first_eight_that_may_take_part_are_drawn():
 
 
 def test_where_layers_stay_at_home_there_is_no_common_picture():
-    own = E.changed(distribute=fl.KeepLayers(layers=("3.*",)), rounds=1)
+    own = E.changed(distribute=fl.LocalLayers(layers=("3.*",)), rounds=1)
     event = next(e for e in fl.stream(own) if isinstance(e, Answered))
     assert event.model is None and len(event.answers) == 3

@@ -7,9 +7,8 @@ import torch
 from sklearn.metrics import roc_auc_score
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.revisions import REVISION, Change
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.metrics.evaluation import measure, scored_clients, started
+from fedlab_widgets.engine.metrics.evaluation import measure, started
 from fedlab_widgets.engine.metrics.scoring import Samples
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.privacy.privacy_record import PrivacyRecord
@@ -31,8 +30,8 @@ def setting():
     return fl.Experiment(task=task, net=fl.Logistic(), local=fl.SGD(epochs=1), rounds=2)
 
 
-def plan_of(e, revision=REVISION):
-    return prepare(e, world_of(e, torch.device("cpu"), revision))
+def plan_of(e):
+    return prepare(e, world_of(e, torch.device("cpu")))
 
 
 @pytest.mark.slow
@@ -53,7 +52,7 @@ def test_it_has_the_clients_and_validation_samples_of_the_federated_run(setting,
     for method in (fl.FedAvg(), fl.Centralised()):
         plan = in_round(plan_of(setting.changed(method=method, **changes)), 2)
         state = begin(plan)
-        samples = Samples.held_out(plan.world, plan.panel, scored_clients(plan, state))
+        samples = Samples.held_out(plan.world, plan.panel, plan.scored_clients)
         values = [each[samples.rows].tolist() for each in (samples.x, samples.y, samples.group)]
         counts = measure(plan, state).counts
         found.append((values, samples.owner.tolist(), started(plan, state, {}).clients, counts.tolist()))
@@ -98,15 +97,8 @@ def test_it_trains_the_stored_model_in_every_round(setting, tmp_path):
     central = setting.changed(method=fl.Centralised())
     plain = fl.run(central, tmp_path / "plain", progress=False)
     weights = torch.nn.utils.parameters_to_vector(plain.model("west").parameters())
-    for sampler in (fl.Poisson(q=0.05), fl.Fixed(m=2)):
-        sampled = central.changed(schedule=fl.Lockstep(sampler=sampler), rounds=1)
+    for sampler in (fl.PoissonSampler(q=0.05), fl.UniformSampler(m=2)):
+        sampled = central.changed(schedule=fl.Synchronous(sampler=sampler), rounds=1)
         run = fl.run(sampled, tmp_path / sampler.name, progress=False).resume(rounds=2)
         stored = [run.tensor(f"model/{name}").flatten() for name, _ in plain.model().named_parameters()]
         assert torch.cat(stored).equal(weights)
-
-
-def test_an_earlier_run_keeps_its_single_client_and_its_sampling(setting):
-    e = setting.changed(method=fl.Centralised(), schedule=fl.Lockstep(sampler=fl.Poisson(q=0.5)))
-    earlier, now = plan_of(e, Change.POOLED_TRAINING_ONLY.previous_revision), plan_of(e)
-    assert measure(earlier, begin(earlier)).counts.equal(measure(now, begin(now)).counts.sum(0, keepdim=True))
-    assert earlier.schedule == e.schedule

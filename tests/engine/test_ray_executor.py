@@ -211,18 +211,18 @@ def wait_for(condition, seconds=90):
 METHODS = {
     "scaffold": {"local": fl.SGD(batch=16, correct=(fl.ControlVariate(),)), "aggregate": fl.Mean(weights="uniform")},
     "top-k-median": {"encode": fl.TopK(fraction=0.2), "aggregate": fl.Median()},
-    "liars-adam": {"attack": fl.LabelFlip(liars=(1, 4)), "server": fl.Adaptive(), "distribute":
-                   fl.KeepLayers(layers=("3.*",))},
-    "private": {"privatise": fl.Gaussian(clip=0.5, noise_multiplier=1.0, secret_noise=False),
-                "attack": fl.SignFlip(liars=0.3), "precision": "float64",
+    "liars-adam": {"attack": fl.LabelFlip(malicious=(1, 4)), "server": fl.Adaptive(), "distribute":
+                   fl.LocalLayers(layers=("3.*",))},
+    "private": {"privatise": fl.CentralDP(clip=0.5, noise_multiplier=1.0, secret_noise=False),
+                "attack": fl.SignFlip(malicious=0.3), "precision": "float64",
                 "aggregate": fl.Mean(weights="uniform", denominator="expected")},
     "two phases, own models": {"fairness": (fl.Reweigh(),), "personalise": fl.OwnModel(),
                                "aggregate": fl.CentredClipping()},
     "stages-gossip": {"distribute": fl.OwnModels(), "aggregate": fl.Gossip(topology=fl.Ring()), "encode": fl.TopK()},
-    "stages-masks": {"encode": fl.SecureSum(),
-                     "privatise": fl.DiscreteGaussian(noise_multiplier=1.0, secret_noise=False),
+    "stages-masks": {"encode": fl.SecureAggregation(),
+                     "privatise": fl.DistributedDP(noise_multiplier=1.0, secret_noise=False),
                      "aggregate": fl.Mean(weights="uniform", denominator="expected")},
-    "stages-prototypes": {"local": fl.SGD(batch=16, correct=fl.Prototypes()), "distribute": fl.KeepLayers()},
+    "stages-prototypes": {"local": fl.SGD(batch=16, correct=fl.Prototypes()), "distribute": fl.LocalLayers()},
     "cnn": {"net": fl.CNN(channels=4, hidden=16)},
 }
 
@@ -265,7 +265,7 @@ def test_workers_train_a_head_on_the_features_of_this_process(some, there, outco
 
 
 def test_nobody_in_the_round(some, there, outcome):
-    e = some(schedule=fl.Lockstep(sampler=fl.Poisson(q=0.01)), rounds=3, seed=2)
+    e = some(schedule=fl.Synchronous(sampler=fl.PoissonSampler(q=0.01)), rounds=3, seed=2)
     assert outcome(e, there(3))[1] == outcome(e, fl.Stacked(3))[1]
 
 
@@ -298,7 +298,7 @@ def test_parts_of_a_cell_travel(cluster, python):
 
 def test_at_most_so_many_tasks_ahead(some, there, tmp_path):
     """Two CPUs: eight chunks beside the one that is looked at, of the twenty there are."""
-    e = some(local=Watched(folder=str(tmp_path), batch=16), partition=fl.IID(clients=40), schedule=fl.Lockstep())
+    e = some(local=Watched(folder=str(tmp_path), batch=16), partition=fl.IID(clients=40), schedule=fl.Synchronous())
     plan, executor = preparation.ready(e, there(2), "cpu")
     state, cohort = begin(plan), None
     cohort = e.schedule.next(plan.world, state)[0]

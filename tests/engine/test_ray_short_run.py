@@ -10,9 +10,9 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.engine import ray_payload
 from fedlab_widgets.engine.execution import ray_executor
 from fedlab_widgets.engine.plan import begin
+from fedlab_widgets.engine.workers import payload
 from fedlab_widgets.runs import preparation
 
 from . import architectures
@@ -47,7 +47,7 @@ def address(ray_home, monkeypatch):
 def test_a_run_on_ray_is_bit_identical_to_a_local_one(address, tmp_path, same_bits, facts):
     """With the user's model, data and functions, client state, and layers that stay local."""
     e = architectures.experiment("batch norm and dropout")
-    e = e.changed(**architectures.FUNCTIONS, distribute=fl.KeepLayers(layers=["@norm"]))
+    e = e.changed(**architectures.FUNCTIONS, distribute=fl.LocalLayers(layers=["@norm"]))
     remote = fl.run(e, tmp_path / "ray", fl.Ray(address, chunk=2))
     local = fl.run(e, tmp_path / "local")
     assert remote.status == "finished"
@@ -64,7 +64,7 @@ def test_only_the_rows_of_the_chunk_travel(some):
     table = state.memory["local"].own["0.c"]
     table.scatter(torch.arange(400), torch.ones(400, width))
     cohort = e.schedule.next(plan.world, state)[0][slice(0, 3)]
-    sizes = lambda value: sum(a.nbytes for a in ray_payload.pack(value)[1:])  # noqa: E731
+    sizes = lambda value: sum(a.nbytes for a in payload.pack(value)[1:])  # noqa: E731
     assert sizes(ray_executor.own_state(plan, state, cohort)) == 3 * width * 4
     assert sizes(ray_executor.shared_state(plan, state)) == state.model.nbytes + width * 4  # the model and c
 

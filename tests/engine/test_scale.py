@@ -24,7 +24,7 @@ SCAFFOLD = {"local": fl.SGD(correct=(fl.ControlVariate(),)), "aggregate": fl.Mea
 
 def small(**fields):
     return fl.Experiment(**{"task": fl.Digits(), "net": fl.MLP(hidden=(16,)), "partition": MILLION, "rounds": 2,
-                            "schedule": fl.Lockstep(sampler=fl.Fixed(m=5))} | fields)
+                            "schedule": fl.Synchronous(sampler=fl.UniformSampler(m=5))} | fields)
 
 
 def peak(name):
@@ -52,7 +52,7 @@ def test_the_sweep_is_the_same_work():
 
 
 def test_clients_that_share_rows_shuffle_them_each_in_its_own_order():
-    e = small(partition=fl.Reuse(clients=4, of=fl.IID(clients=2)), schedule=fl.Lockstep(), local=fl.SGD(batch=8))
+    e = small(partition=fl.Reuse(clients=4, of=fl.IID(clients=2)), schedule=fl.Synchronous(), local=fl.SGD(batch=8))
     plan, _ = ready(e, None, "cpu")
     world, state = plan.world, begin(plan)
     cohort = e.schedule.next(world, state)[0]
@@ -71,7 +71,8 @@ def test_clients_that_share_rows_shuffle_them_each_in_its_own_order():
 @pytest.mark.slow
 def test_privacy_at_a_million(tmp_path):
     """Poisson sampling at q = 1e-4: about a hundred come, and the account is that of the accountant itself."""
-    e = small(schedule=fl.Lockstep(sampler=fl.Poisson(q=1e-4)), rounds=3, privatise=fl.Gaussian(noise_multiplier=1.0),
+    e = small(schedule=fl.Synchronous(sampler=fl.PoissonSampler(q=1e-4)), rounds=3,
+              privatise=fl.CentralDP(noise_multiplier=1.0),
               aggregate=fl.Mean(weights="uniform", denominator="expected"))
     run = fl.run(e, out=tmp_path / "run", progress=False)
     delta = e.privatise.delta
@@ -89,7 +90,7 @@ def test_what_clients_remember_is_forecast():
     assert (few.state_bytes, few.state_bound, few.state_folder) == (round(9.75 * 4840), 10 * 4840, None)
     assert "remember" not in str(few)
     # All of 100 000, in one round: 484 MB for certain. Half of that is beyond what is held in memory.
-    all_ = small(partition=fl.Reuse(clients=100_000, of=fl.IID(clients=10)), schedule=fl.Lockstep(), rounds=1,
+    all_ = small(partition=fl.Reuse(clients=100_000, of=fl.IID(clients=10)), schedule=fl.Synchronous(), rounds=1,
                  evaluate=fl.Evaluation(readings=(fl.Accuracy(),)), **SCAFFOLD).forecast("cpu")
     assert all_.state_bytes == all_.state_bound == 484_000_000 > HELD
     assert f"≈ 484 MB of client state (beyond 268 MB in a file in {tempfile.gettempdir()})" in str(all_)
@@ -102,7 +103,7 @@ def test_what_clients_remember_is_forecast():
 
 def test_personal_layers_are_remembered_too():
     # The kept layer is 16 x 10 + 10 = 170 numbers.
-    kept = small(partition=fl.IID(clients=5), distribute=fl.KeepLayers(layers=("3.*",))).forecast("cpu")
+    kept = small(partition=fl.IID(clients=5), distribute=fl.LocalLayers(layers=("3.*",))).forecast("cpu")
     assert kept.state_bytes == kept.state_bound == 5 * 170 * 4
 
 
@@ -132,7 +133,7 @@ def wide(monkeypatch):
     """Four thousand rows of 1 number, and a net that makes 8 x 8 192 + 8 x 1 + 2 of it: layers, ReLUs and outputs."""
     monkeypatch.setattr(memory_check, "free", lambda device: 10**8)
     task = fl.from_arrays(torch.linspace(-1, 1, 4000)[:, None], torch.arange(4000) % 2, name="wide")
-    return {"task": task, "net": fl.MLP(hidden=(8192, 1) * 4), "schedule": fl.Lockstep()}
+    return {"task": task, "net": fl.MLP(hidden=(8192, 1) * 4), "schedule": fl.Synchronous()}
 
 
 def test_a_client_larger_than_memory(wide, tmp_path):
@@ -158,7 +159,7 @@ def test_clients_side_by_side_larger_than_memory(wide):
 def test_more_to_remember_than_the_disk_has():
     # c has 64 x 8192 + 8192 + 8192 x 10 + 10 = 614 410 numbers, what TopK left out twice as many (it sends c as well):
     # 3 x 614 410 x 8 bytes x 1 000 000 = 14.7 TB.
-    e = small(net=fl.MLP(hidden=(8192,)), schedule=fl.Lockstep(), rounds=1, precision="float64", encode=fl.TopK(),
+    e = small(net=fl.MLP(hidden=(8192,)), schedule=fl.Synchronous(), rounds=1, precision="float64", encode=fl.TopK(),
               **SCAFFOLD)
     with pytest.raises(fl.BadInput, match="rounds = 1: the client state will grow to about 14.7 TB .*TMPDIR"):
         ready(e, None, "cpu")

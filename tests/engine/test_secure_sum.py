@@ -14,7 +14,8 @@ from fedlab_widgets.core.events import Failed, RoundEnded, Warned
 from fedlab_widgets.core.secret_sharing import PRIME, join, split
 from fedlab_widgets.parts.encode.secure_protocol import Session
 
-SMALL = fl.Experiment(name="sum", task=fl.Digits(), partition=fl.IID(clients=10), rounds=3, encode=fl.SecureSum())
+SMALL = fl.Experiment(name="sum", task=fl.Digits(), partition=fl.IID(clients=10), rounds=3,
+                      encode=fl.SecureAggregation())
 
 
 @pytest.fixture(scope="module")
@@ -90,7 +91,7 @@ def test_each_client_has_as_many_neighbours_and_they_agree(world):
 
 def test_a_run_learns_as_without_masks():
     ends = []
-    for e in (SMALL, SMALL.changed(encode="update")):
+    for e in (SMALL, SMALL.changed(encode="uncompressed")):
         events = list(fl.stream(e))
         ends.append([x.metrics["accuracy"] for x in events if "accuracy" in getattr(x, "metrics", {})])
     assert ends[0] == pytest.approx(ends[1], abs=0.01) and ends[0][-1] > 0.5
@@ -104,7 +105,7 @@ def test_the_forecast_knows_keys_and_shares():
 
 
 def test_a_round_of_too_few_says_so_and_reveals_nothing():
-    events = list(fl.stream(SMALL.changed(schedule=fl.Lockstep(dropout=0.7))))
+    events = list(fl.stream(SMALL.changed(schedule=fl.Synchronous(dropout=0.7))))
     said = [e.text for e in events if isinstance(e, Warned) and "too few" in e.text]
     assert said and all("reveals nothing" in text for text in said)
 
@@ -118,9 +119,9 @@ def test_a_sum_that_would_overflow_ends_the_run_in_a_sentence():
 
 
 @pytest.mark.parametrize("change, said", [
-    ({"aggregate": "median"}, "aggregate = median needs individual updates; set aggregate to 'mean'"),
+    ({"aggregate": "median"}, "aggregate = Median needs individual updates; set aggregate to 'mean'"),
     ({"attack": "alie"}, "needs to see other clients' updates"),
-    ({"partition.clients": 1}, "at least two clients"), ({"distribute": "keep_layers"}, "no layer is transmitted"),
+    ({"partition.clients": 1}, "at least two clients"), ({"distribute": "local_layers"}, "no layer is transmitted"),
     ({"encode.bits": 16, "encode.fraction": 14}, "set it to 12 or less"),
 ])
 def test_what_needs_single_updates_is_refused(change, said):
@@ -134,4 +135,4 @@ def test_a_curious_server_finds_noise():
     def alike(e):
         return [x.metrics["rebuilt_psnr"] for x in fl.stream(e) if "rebuilt_psnr" in getattr(x, "metrics", {})]
 
-    assert min(alike(e.changed(encode="update"))) > 20 and np.mean(alike(e)) < 10
+    assert min(alike(e.changed(encode="uncompressed"))) > 20 and np.mean(alike(e)) < 10

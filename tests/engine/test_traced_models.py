@@ -97,9 +97,9 @@ METHODS = {
     "clip": {"local.clip": 0.2},
     "moon": {"local.correct": [fl.Contrastive()]},
     "adam": {"local": fl.Adam(batch=8, epochs=1, eps=1e-4)},
-    "fedrep": {"local": fl.HeadThenBody(head_epochs=1, batch=8), "distribute": fl.KeepLayers(layers=["*.bias"])},
+    "fedrep": {"local": fl.HeadThenBody(head_epochs=1, batch=8), "distribute": fl.LocalLayers(layers=["*.bias"])},
     "ditto": {"personalise": fl.OwnModel()},
-    "poisoned": {"attack": fl.LabelFlip(liars=(1,))},
+    "poisoned": {"attack": fl.LabelFlip(malicious=(1,))},
 }
 
 

@@ -52,8 +52,9 @@ def refused_of(case: Case, **changes):
 def idle_clients_change_nothing(cls: type[Part]) -> str | None:
     """5 of 10 that are ticked, and these 5 alone: the same model, and the same rows of their own."""
     case = Case(cls())
-    some = refused_of(case, task=Clients(count=10), schedule=fl.Lockstep(clients=(0, 1, 2, 3, 4)))
-    alone = refused_of(case, task=Clients(count=5), schedule=fl.Lockstep())   # a part's example may leave clients out
+    some = refused_of(case, task=Clients(count=10), schedule=fl.Synchronous(clients=(0, 1, 2, 3, 4)))
+    alone = refused_of(case, task=Clients(count=5),
+                       schedule=fl.Synchronous())   # a part's example may leave clients out
     if isinstance(some, str) or isinstance(alone, str):
         return None if isinstance(some, str) and isinstance(alone, str) else f"one is refused: {some} {alone}"
     ids = torch.arange(5)
@@ -66,10 +67,10 @@ def idle_clients_change_nothing(cls: type[Part]) -> str | None:
 def equally_fast_clients_are_in_step(cls: type[Part]) -> str | None:
     """All together at each tick, or a buffer of all, against rounds in step: the same model."""
     case, found = Case(cls()), None
-    for schedule in (fl.Buffer(size=10, spread=0.0), fl.FixedTick(every=1.0, spread=0.0)):
+    for schedule in (fl.BufferedAsync(size=10, spread=0.0), fl.FixedTick(every=1.0, spread=0.0)):
         late = refused_of(case, task=Clients(), schedule=schedule, distribute=fl.LastSent())
         if not isinstance(late, str):
-            now = ends(case, task=Clients(), schedule=fl.Lockstep(), distribute=fl.Broadcast())
+            now = ends(case, task=Clients(), schedule=fl.Synchronous(), distribute=fl.Broadcast())
             found = found or difference(now[0].model, late[0].model, 1e-5)
     return found
 

@@ -4,11 +4,12 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.types import Block, Kind, Memory, Space
+from fedlab_widgets.core.types import Block, Kind, PartState, UpdateLayout
 from fedlab_widgets.engine.communication import wire
+from fedlab_widgets.parts.encode.base import encoded_bytes
 
 RANKS = Block("update", 24, Kind.RANKS, ((4, 5), (4,)))
-MIXED = Space((Block("update", 6), Block("critical", 11, Kind.BITS), Block("order", 5, Kind.RANKS)))
+MIXED = UpdateLayout((Block("update", 6), Block("critical", 11, Kind.BITS), Block("order", 5, Kind.RANKS)))
 
 
 def test_a_ranking_takes_as_many_bits_as_its_places():
@@ -29,15 +30,15 @@ def test_a_mask_takes_a_bit_a_column():
     assert wire.native_price(Block("critical", 11, Kind.BITS)) == 2
 
 
-@pytest.mark.parametrize("codec", [fl.Update(), fl.TopK(fraction=0.5, feedback=False), fl.Float16()], ids=repr)
+@pytest.mark.parametrize("codec", [fl.Uncompressed(), fl.TopK(fraction=0.5, feedback=False), fl.Float16()], ids=repr)
 def test_bytes_are_those_really_packed_and_come_back(codec):
     rows = torch.cat([torch.arange(12.0).view(2, 6) / 8, (torch.arange(22) % 3 == 0).float().view(2, 11),
                       torch.tensor([[4.0, 0, 1, 3, 2], [0, 1, 2, 3, 4]])], dim=1)
     keys = torch.arange(2)
-    payload, _ = wire.encoded(codec, rows, MIXED, keys, Memory())
+    payload, _ = wire.encoded(codec, rows, MIXED, keys, PartState())
     messages = [wire.packed(codec, payload, MIXED, i) for i in range(2)]
     # 11 bits are 2 bytes; 5 places of 3 bits are 15 bits, 2 bytes.
-    due = codec.price(Space((Block("update", 6),)), torch.float32) + 4
+    due = encoded_bytes(codec, UpdateLayout((Block("update", 6),)), torch.float32) + 4
     assert [len(m) for m in messages] == payload.bytes.tolist() == [due, due]
     assert wire.price(codec, MIXED, torch.float32) == due
     arrived = wire.unpacked(codec, messages, MIXED, torch.float32)

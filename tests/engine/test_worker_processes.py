@@ -193,10 +193,6 @@ def test_a_worker_has_the_precision_of_this_process(tmp_path):
     assert (away(run), run.history.train_high[0]) == ([0.75], 1)
 
 
-def test_the_old_module_path_still_imports():
-    assert importlib.import_module("fedlab_widgets.engine.ray_payload").pack is pack
-
-
 @pytest.mark.parametrize("value, change", [
     (deque(), lambda v: v.append(1)), (random.Random(0), lambda v: v.random()), (itertools.count(), next),
     (np.random.default_rng(0), lambda v: v.random()), (torch.Generator(), lambda v: torch.rand(1, generator=v)),
@@ -244,7 +240,7 @@ def test_a_replaced_method_of_a_library_is_named(monkeypatch):
 
 @pytest.mark.filterwarnings("ignore:running statistics")
 def test_workers_give_the_same_run_and_resume_with_any_number(tmp_path):
-    e = experiment(attack=fl.LabelFlip(liars=(1,)), encode=fl.TopK())
+    e = experiment(attack=fl.LabelFlip(malicious=(1,)), encode=fl.TopK())
     alone = fl.run(e, tmp_path / "alone", workers=1)
     together, notices = with_notices(fl.run, e, tmp_path / "together", workers=2)
     assert_same(alone, together)

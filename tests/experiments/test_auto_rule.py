@@ -9,7 +9,6 @@ import torch
 from sklearn.datasets import load_breast_cancer
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.former_optimiser import with_former_optimiser
 from fedlab_widgets.core.data.public_sizes import Sizes
 from fedlab_widgets.core.spec.part import built_in_name
 from fedlab_widgets.runs.report.run_names import run_names
@@ -40,7 +39,7 @@ def test_the_values_follow_the_sizes_and_what_is_trained():
     images = fl.from_arrays(samples(100, 1, 50, 50), np.arange(100) % 10)
     expected = [
         ({}, (1, 0.1, 0)),
-        ({"task": fl.Mnist()}, (1, 0.1, 0)),
+        ({"task": fl.MNIST()}, (1, 0.1, 0)),
         ({"task": fl.Parkinsons()}, (1, 0.033, 0)),
         ({"task": table(2000, 4)}, (5, 0.1, 0)),
         ({"task": table(500, 24)}, (20, 0.1, 0.025)),
@@ -112,16 +111,9 @@ def test_the_rate_of_adam_rises_only_where_noise_shortens_its_steps(adam):
         private(plain.changed(local=adam(lr=1e-3))),
         e.changed(**{"local.noise_multiplier": 0}),
         e.changed(task=fl.Austen()),
-        e.changed(task=fl.Mnist(), net=fl.CNN()),
+        e.changed(task=fl.MNIST(), net=fl.CNN()),
     ]
     assert {each.local.lr for each in unchanged} == {1e-3}
-
-
-@pytest.mark.parametrize("former_rate", [1e-3, 0.1])
-def test_an_earlier_sweep_of_private_adam_keeps_its_rate(former_rate):
-    e = private(fl.Experiment(task=fl.Digits(), local=fl.Adam()))
-    stored = e.changed(**{"local.lr": former_rate})
-    assert with_former_optimiser(e, [stored]).local.lr == former_rate != e.local.lr
 
 
 def test_a_head_with_few_classes_tolerates_less_noise():
@@ -136,15 +128,6 @@ def test_a_saved_automatic_rate_stays_until_the_noise_changes():
     saved = fl.Experiment.from_json(e.to_json().replace(str(e.local.lr), "0.077"))
     assert saved.changed(seed=1).local.lr == 0.077
     assert saved.changed(**{"local.epsilon": 1}) == private(e, 1)
-
-
-def test_code_for_the_former_defaults_of_adamw_keeps_them():
-    class Mine(fl.AdamW):
-        pass
-
-    local = fl.Experiment(local=Mine()).local
-    assert (local.steps, local.epochs, local.keep) == (30, None, True)
-    assert fl.AdamW(epochs=None).steps == 30
 
 
 def test_a_number_that_follows_a_choice_is_shown_but_is_no_choice():

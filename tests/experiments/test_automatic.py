@@ -22,7 +22,7 @@ def arrays(samples=600, **options):
     ids=repr,
 )
 def test_every_optimiser_gets_the_epochs_of_the_data(local):
-    e = fl.Experiment(task=arrays(), local=local, distribute=fl.KeepLayers(layers=("@head",)))
+    e = fl.Experiment(task=arrays(), local=local, distribute=fl.LocalLayers(layers=("@head",)))
     assert type(e.local.epochs) is int
     assert e.automatic.items() >= {"partition": fl.IID(), "local.epochs": 10, "local.batch": 32}.items()
     assert e.changed(task=arrays(2000)).local.optimiser_in_force.epochs == 5

@@ -5,7 +5,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.conflicts import resolutions
 
-CENTRAL = {"part": "gaussian", "epsilon": 2.0, "noise_multiplier": None, "clip": 0.5}
+CENTRAL = {"part": "central_dp", "epsilon": 2.0, "noise_multiplier": None, "clip": 0.5}
 PRIVATE = fl.Experiment(privatise=CENTRAL, aggregate=fl.Mean(weights="uniform", denominator="expected"))
 
 
@@ -26,7 +26,7 @@ def test_krum_and_central_dp_in_any_order_keep_the_budget(start, changes):
      ["Keep q-FFL, use DP-SGD", "Keep Central DP, remove q-FFL", "Keep q-FFL, remove Central DP"]),
     (PRIVATE.changed(local="adam"), {"aggregate": "krum"},
      ["Keep Krum, use DP-SGD", "Keep Central DP, use Mean", "Keep Krum, remove Central DP"]),
-    (fl.Experiment(encode="secure_sum", attack="sign_flip"), {"aggregate": "median"},
+    (fl.Experiment(encode="secure_aggregation", attack="sign_flip"), {"aggregate": "median"},
      ["Keep Secure aggregation, use Mean", "Keep Median, use Uncompressed"]),
     (fl.Experiment(aggregate="krum", fairness=["steer"]), {"privatise": CENTRAL},
      ["Keep Krum + PID steering, use DP-SGD", "Keep Central DP, remove Krum + PID steering",

@@ -82,7 +82,7 @@ def test_rivals_share_the_data_and_no_tuned_value_is_at_the_edge_of_its_grid():
 @pytest.mark.parametrize("demonstration", TUNED, ids=lambda each: each.name)
 def test_no_neighbour_in_the_grid_is_better_on_the_validation_samples_of_seed_0(demonstration):
     task = demonstration.experiment.task
-    if task == fl.FashionMnist() and not task.available:
+    if task == fl.FashionMNIST() and not task.available:
         pytest.skip("Fashion-MNIST has not been downloaded")
     for e, path, neighbours in tuned_runs(demonstration):
         best = measure(e, 0)["mean_client"]

@@ -22,14 +22,14 @@ SPECS = {
     "steps": {"local": fl.SGD(steps=7, batch=None, momentum=0.9, weight_decay=1e-4, clip=1.5)},
     "schedules": {"local": fl.SGD(schedule="cosine", lr_end=0.1), "rounds": 100_000, "seed": 2**53 - 1},
     "corrections": {"local": fl.SGD(correct=(fl.Proximal(mu=0.2), fl.ControlVariate())), "aggregate": UNIFORM},
-    "sampling": {"schedule": fl.Lockstep(sampler=fl.Fixed(m=3), dropout=0.25, clients=(5, 1, 1, 3))},
-    "poisson": {"schedule": fl.Lockstep(sampler=fl.Poisson(q=0.01))},
+    "sampling": {"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=3), dropout=0.25, clients=(5, 1, 1, 3))},
+    "poisson": {"schedule": fl.Synchronous(sampler=fl.PoissonSampler(q=0.01))},
     "codec": {"encode": fl.TopK(fraction=0.01, feedback=False), "server": fl.Adaptive(lr=0.02, tau=1e-4)},
-    "liars": {"attack": fl.SignFlip(liars=(3, 0, 2), scale=3), "aggregate": fl.Median()},
-    "flips": {"attack": fl.LabelFlip(liars=0.4)},
-    "private": {"privatise": fl.Gaussian(clip=0.1, noise_multiplier=2, delta=1e-6), "aggregate": PRIVATE},
-    "target": {"privatise": fl.Gaussian(epsilon=2.5), "aggregate": PRIVATE.model_copy()},
-    "kept": {"distribute": fl.KeepLayers(layers=("1.*", "3.bias")), "net": fl.MLP(hidden=(32, 16))},
+    "malicious": {"attack": fl.SignFlip(malicious=(3, 0, 2), scale=3), "aggregate": fl.Median()},
+    "flips": {"attack": fl.LabelFlip(malicious=0.4)},
+    "private": {"privatise": fl.CentralDP(clip=0.1, noise_multiplier=2, delta=1e-6), "aggregate": PRIVATE},
+    "target": {"privatise": fl.CentralDP(epsilon=2.5), "aggregate": PRIVATE.model_copy()},
+    "kept": {"distribute": fl.LocalLayers(layers=("1.*", "3.bias")), "net": fl.MLP(hidden=(32, 16))},
     "images": {"task": fl.Digits(), "net": fl.CNN(channels=3, hidden=7), "partition": fl.Dirichlet(alpha=0.1)},
     "masked": {"partition": fl.Masked(lam=0.7), "evaluate": fl.Evaluation(every=5, clients=3, readings=(fl.Gaps(),))},
     "race": {"task": fl.Adult(sensitive="race", withhold=False), "net": fl.Logistic(), "name": "a b.c_d+e-f"},
@@ -79,7 +79,7 @@ def test_own_arrays_go_round():
 
 
 @pytest.mark.parametrize("text, words", [
-    ('{"schema": 2}', ["schema = 2", "update"]), ('{"schema": 0}', ["schema = 0"]), ('{"schema": "1"}', ["schema"]),
+    ('{"schema": 3}', ["schema = 3", "update"]), ('{"schema": 0}', ["schema = 0"]), ('{"schema": "1"}', ["schema"]),
     ('{"schema": null}', ["schema"]), ("[1]", ["list", "to_json"]), ("null", ["to_json"]), ("{", ["JSON"]),
     (b"\xff\xfe", ["JSON"]), ('{"rounds": 0}', ["rounds = 0", "100,000", "30"]), ('{"rounds": NaN}', ["rounds"]),
     ('{"rounds": 1e400}', ["rounds"]), ('{"lokal": {}}', ["lokal", "'local'"]),
@@ -87,7 +87,8 @@ def test_own_arrays_go_round():
     ('{"local": {"lr": 0.1}}', ["local", '"part"', "sgd"]),
     ('{"aggregate": {"part": "krumm"}}', ["aggregate", "mean", "median"]),
     ('{"local": {"part": "sgd", "correct": [{"part": "proximal", "mu": -1}]}}', ["local.correct.0.mu = -1"]),
-    ('{"schedule": {"part": "lockstep", "sampler": {"part": "poisson", "q": 2}}}', ["schedule.sampler.q = 2"]),
+    ('{"schedule": {"part": "synchronous", "sampler": {"part": "poisson_sampler", "q": 2}}}',
+     ["schedule.sampler.q = 2"]),
     ('{"evaluate": {"readings": [{"part": "accuracy"}, 3]}}', ["evaluate.readings.1 = 3"]),
 ])
 def test_json_that_is_refused(refused, text, words):
@@ -120,9 +121,9 @@ def test_changes_are_checked_together(refused):
     e = same_in_any_order(**{"local.correct": unweighted, "aggregate.weights": "uniform"})
     assert e.local.correct == unweighted
     refused(lambda: fl.Experiment().changed(**{"local.correct": unweighted}), "aggregate.weights")
-    e = same_in_any_order(**{"privatise": "gaussian", "aggregate.denominator": "expected",
+    e = same_in_any_order(**{"privatise": "central_dp", "aggregate.denominator": "expected",
                              "aggregate.weights": "capped"})
-    assert e.privatise == fl.Gaussian()
+    assert e.privatise == fl.CentralDP()
 
 
 @pytest.mark.parametrize("value", ["top-k", "top_k", "TOP_K", {"part": "top_k"}, fl.TopK(), fl.TopK])
@@ -144,7 +145,7 @@ def test_alternatives_clear_each_other():
     assert (e.privatise.epsilon, e.privatise.noise_multiplier) == (3, None)
     e = e.changed(**{"privatise.noise_multiplier": 2})
     assert (e.privatise.epsilon, e.privatise.noise_multiplier) == (None, 2)
-    assert fl.SGD(steps=3).epochs is None and fl.Gaussian(epsilon=1).noise_multiplier is None
+    assert fl.SGD(steps=3).epochs is None and fl.CentralDP(epsilon=1).noise_multiplier is None
     assert same_in_any_order(**{"local.steps": 5, "local.epochs": None, "local.lr": 0.2}).local.steps == 5
     assert fl.Experiment().changed(**{"local.steps": None}) == fl.Experiment()
 
@@ -156,7 +157,7 @@ def test_one_alternative_is_needed_and_two_are_too_many(refused):
     refused(lambda: fl.SGD(epochs=None, steps=None), "epochs or steps")
     refused(lambda: fl.SGD(epochs=None), "epochs or steps")
     refused(lambda: fl.Experiment.from_json('{"local": {"part": "sgd", "epochs": null}}'), "local", "epochs or steps")
-    refused(lambda: fl.Gaussian(noise_multiplier=None, epsilon=None), "noise_multiplier or epsilon")
+    refused(lambda: fl.CentralDP(noise_multiplier=None, epsilon=None), "noise_multiplier or epsilon")
 
 
 def test_steps_into_lists(refused):
@@ -173,25 +174,26 @@ def test_steps_into_lists(refused):
 
 def test_a_slot_and_then_a_field_of_it():
     """The whole slot comes first, whatever the order they are written in."""
-    e = same_in_any_order(**{"attack": "sign_flip", "attack.scale": 5, "attack.liars": (1, 2)})
-    assert e.attack == fl.SignFlip(scale=5, liars=(1, 2))
-    e = same_in_any_order(**{"attack": fl.SignFlip(scale=2), "attack.liars": 0.5})
-    assert e.attack == fl.SignFlip(scale=2, liars=0.5)
+    e = same_in_any_order(**{"attack": "sign_flip", "attack.scale": 5, "attack.malicious": (1, 2)})
+    assert e.attack == fl.SignFlip(scale=5, malicious=(1, 2))
+    e = same_in_any_order(**{"attack": fl.SignFlip(scale=2), "attack.malicious": 0.5})
+    assert e.attack == fl.SignFlip(scale=2, malicious=0.5)
     e = same_in_any_order(**{"local": {"part": "sgd", "lr": 0.7}, "local.steps": 5})
     assert e.local == fl.SGD(lr=0.7, steps=5)
-    e = same_in_any_order(**{"privatise": fl.Gaussian(clip=2), "privatise.epsilon": 3, "aggregate": PRIVATE})
-    assert e.privatise == fl.Gaussian(clip=2, epsilon=3)
-    e = same_in_any_order(**{"schedule.sampler": "poisson", "schedule.sampler.q": 0.5, "schedule.dropout": 0.1})
-    assert e.schedule == fl.Lockstep(sampler=fl.Poisson(q=0.5), dropout=0.1)
-    e = same_in_any_order(**{"schedule": fl.Lockstep(dropout=0.2), "schedule.sampler": fl.Fixed(m=2),
+    e = same_in_any_order(**{"privatise": fl.CentralDP(clip=2), "privatise.epsilon": 3, "aggregate": PRIVATE})
+    assert e.privatise == fl.CentralDP(clip=2, epsilon=3)
+    e = same_in_any_order(**{"schedule.sampler": "poisson_sampler", "schedule.sampler.q": 0.5, "schedule.dropout": 0.1})
+    assert e.schedule == fl.Synchronous(sampler=fl.PoissonSampler(q=0.5), dropout=0.1)
+    e = same_in_any_order(**{"schedule": fl.Synchronous(dropout=0.2), "schedule.sampler": fl.UniformSampler(m=2),
                              "schedule.sampler.m": 3, "rounds": 5})
-    assert (e.schedule, e.rounds) == (fl.Lockstep(sampler=fl.Fixed(m=3), dropout=0.2), 5)
+    assert (e.schedule, e.rounds) == (fl.Synchronous(sampler=fl.UniformSampler(m=3), dropout=0.2), 5)
 
 
 @pytest.mark.parametrize("changes, due", [
-    ({"schedule": "lockstep", "schedule.sampler": "poisson", "schedule.sampler.q": 0.5},
-     {"schedule": fl.Lockstep(sampler=fl.Poisson(q=0.5))}),
-    ({"schedule.sampler": fl.Poisson, "schedule.sampler.q": 0.5}, {"schedule": fl.Lockstep(sampler=fl.Poisson(q=0.5))}),
+    ({"schedule": "synchronous", "schedule.sampler": "poisson_sampler", "schedule.sampler.q": 0.5},
+     {"schedule": fl.Synchronous(sampler=fl.PoissonSampler(q=0.5))}),
+    ({"schedule.sampler": fl.PoissonSampler, "schedule.sampler.q": 0.5},
+     {"schedule": fl.Synchronous(sampler=fl.PoissonSampler(q=0.5))}),
     ({"net": "mlp", "net.hidden.0": 9}, {"net": fl.MLP(hidden=(9,))}),
     ({"local.correct": ("proximal",), "local.correct.0.mu": 0.5}, {"local": fl.SGD(correct=(fl.Proximal(mu=0.5),))}),
     ({"local.correct": [fl.Proximal()], "local.correct.0.mu": 0.5}, {"local": fl.SGD(correct=(fl.Proximal(mu=0.5),))}),
@@ -224,14 +226,14 @@ def test_a_part_named_in_the_same_call_has_its_fields(changes, due):
     ({"local.lr.x": 1}, ["local.lr.x", "0.1", "no fields"]),
     ({"attack.scale": 2}, ["attack.scale", "None", "attack=NAME"]),
     ({"aggregate": fl.SGD()}, ["aggregate", "SGD", "local"]),
-    ({"attack": "sign_flip", "attack.liars": 1.5}, ["attack.malicious = 1.5"]),
-    ({"attack": "sign_flip", "attack.liars": (-1,)}, ["attack.malicious", "-1"]),
-    ({"schedule.sampler": {"part": "fixed", "m": 0}}, ["schedule.sampler.m = 0"]),
+    ({"attack": "sign_flip", "attack.malicious": 1.5}, ["attack.malicious = 1.5"]),
+    ({"attack": "sign_flip", "attack.malicious": (-1,)}, ["attack.malicious", "-1"]),
+    ({"schedule.sampler": {"part": "uniform_sampler", "m": 0}}, ["schedule.sampler.m = 0"]),
     ({"net.hidden": (64, 0)}, ["net.hidden", "0", "8,192"]),
     ({"net.hidden": ()}, ["net.hidden"]),
     ({"evaluate.every": 0}, ["evaluate.every = 0"]),
     ({"evaluate.readings": ("acuracy",)}, ["evaluate.readings.0", "'accuracy'"]),
-    ({"privatise": "gaussian", "aggregate.weights": "uniform"}, ["privatise", "aggregate.denominator", "expected"]),
+    ({"privatise": "central_dp", "aggregate.weights": "uniform"}, ["privatise", "aggregate.denominator", "expected"]),
     ({"local": 5}, ["local = 5", "sgd"]),
     ({"": 5}, []), ({".": 5}, []), ({"local.": 5}, []), ({".lr": 5}, []),
 ], ids=str)
@@ -240,8 +242,8 @@ def test_changes_that_are_refused(refused, changes, words):
 
 
 @pytest.mark.parametrize("make, words", [
-    (lambda: fl.SGD(lr=-1), ["lr = -1", "above 0"]), (lambda: fl.Poisson(q=0), ["q = 0"]),
-    (lambda: fl.TopK(fraction=0), ["fraction = 0"]), (lambda: fl.Gaussian(delta=1), ["delta = 1"]),
+    (lambda: fl.SGD(lr=-1), ["lr = -1", "above 0"]), (lambda: fl.PoissonSampler(q=0), ["q = 0"]),
+    (lambda: fl.TopK(fraction=0), ["fraction = 0"]), (lambda: fl.CentralDP(delta=1), ["delta = 1"]),
     (lambda: fl.Adult(sensitive="shoe"), ["sensitive = 'shoe'", "sex, race"]), (lambda: fl.CNN(depth=3), ["depth"]),
     (lambda: fl.Experiment(rounds=0), ["rounds = 0"]), (lambda: fl.Experiment(lr=0), ["lr"]),
 ])
@@ -277,5 +279,4 @@ def test_inferred_clients_follow_a_change_of_task():
     plain, grouped, sites = (fl.from_arrays(x, y, **more) for more in ({}, {"group": y}, {"client": y}))
     assert fl.Experiment(task=plain).changed(task=grouped) == fl.Experiment(task=grouped)
     assert fl.Experiment(task=plain, partition=fl.IID()).changed(task=grouped).partition == fl.IID()
-    assert fl.Experiment(task=plain).changed(**{"partition.skew": 0.5}).partition == fl.ByGroup(skew=0.5)
     assert fl.Experiment(task=sites, partition=fl.Noisy()).changed(task=plain).partition.of == fl.IID()

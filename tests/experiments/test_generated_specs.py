@@ -17,7 +17,6 @@ from pydantic.fields import FieldInfo
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import beside
 from fedlab_widgets.core.events import Stopped
-from fedlab_widgets.core.spec.aliases import public_path
 from fedlab_widgets.core.spec.part import Part
 from fedlab_widgets.experiments.supplied import is_supplied
 
@@ -35,7 +34,7 @@ TASKS = {
 # What keeps a generated run short and finite: (least, most) of a field by name.
 SMALL = {
     "clients": (1, 12), "epochs": (1, 2), "steps": (1, 3), "hidden": (1, 12), "channels": (1, 3), "lr": (1e-4, 0.5),
-    "weight_decay": (0, 0.1), "mu": (0, 1), "scale": (0.1, 3), "rounds": (1, 2), "liars": (0, 1), "m": (1, 20),
+    "weight_decay": (0, 0.1), "mu": (0, 1), "scale": (0.1, 3), "rounds": (1, 2), "malicious": (0, 1), "m": (1, 20),
     "min_rows": (0, 4), "clip": (0.01, 5), "noise_multiplier": (0.3, 3), "epsilon": (1, 20), "delta": (1e-6, 0.1),
     "tau": (1e-6, 1), "eps": (1e-12, 1), "hold": (1, 100),
 }
@@ -178,7 +177,7 @@ def test_every_part_of_the_house_runs_with_its_defaults(slot):
         fields = {"task": TASKS["groups"].model_dump(mode="json"), "rounds": 1,
                   "partition": {"part": "iid", "clients": 10}, "aggregate": PRIVATE.model_dump(mode="json"),
                   } | {slot: {"part": cls.name}}
-        if cls in (fl.Adult, fl.Austen, fl.Mnist, fl.CharLSTM, fl.ResNet18) or is_supplied(cls) or hasattr(
+        if cls in (fl.Adult, fl.Austen, fl.MNIST, fl.CharLSTM, fl.ResNet18) or is_supplied(cls) or hasattr(
                 cls, "download"):
             continue      # they have tests of their own
         fields = {name: part.model_dump(mode="json") for name, part in beside(cls()).items()} | fields | {
@@ -253,7 +252,7 @@ def paths():
                 yield base | companions(cls) | {slot: cls()}, path, field.annotation, field.metadata
     for cls in house("sampler"):
         for name, field in cls.model_fields.items():
-            chosen = base | {"schedule": fl.Lockstep(sampler=cls())}
+            chosen = base | {"schedule": fl.Synchronous(sampler=cls())}
             yield chosen, f"schedule.sampler.{name}", field.annotation, field.metadata
     for cls in house("correct"):
         for name, field in cls.model_fields.items():
@@ -296,11 +295,11 @@ def test_generated_wrong_values_are_refused_by_the_name_of_their_field(refused, 
         base = bases[repr(chosen)]
         optional = path in ("attack", "personalise", "privatise")
         for value in wrong_values(annotation, marks, optional, count):
-            text = refused(functools.partial(base.changed, **{path: value}), public_path(path).removesuffix(".0"))
+            text = refused(functools.partial(base.changed, **{path: value}), path.removesuffix(".0"))
             assert len(text) < 1000
 
 
-NAMES = st.sampled_from(["part", "lr", "correct", "sampler", "q", "x", "hidden", "liars"]) | st.text(max_size=3)
+NAMES = st.sampled_from(["part", "lr", "correct", "sampler", "q", "x", "hidden", "malicious"]) | st.text(max_size=3)
 JSON = st.recursive(st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=8),
                     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(NAMES, inner, max_size=3), max_leaves=6)
 ANY_PATH = st.lists(st.sampled_from([*SLOTS, "lr", "correct", "0", "mu", "sampler", "q", "", "-1", "x"]), min_size=1,

@@ -19,7 +19,7 @@ GROUPS = fl.from_arrays(np.random.default_rng(5).normal(size=(60, 5)), np.arange
 # Neighbours that do not fit.
 
 def private(**fields):
-    return lambda: fl.Experiment(privatise=fl.Gaussian(), **fields)
+    return lambda: fl.Experiment(privatise=fl.CentralDP(), **fields)
 
 
 @pytest.mark.parametrize("make, words", [
@@ -29,11 +29,11 @@ def private(**fields):
                            aggregate=fl.Mean(weights="capped")),
      ["local.correct = ControlVariate", "'capped'", "aggregate.weights to 'uniform'"]),
     (lambda: fl.Experiment(local=fl.Adam(correct=(fl.ControlVariate(),)), aggregate=UNIFORM),
-     ["local = adam", "ControlVariate", "to 'sgd'"]),
+     ["local = Adam", "ControlVariate", "to 'sgd'"]),
     (lambda: fl.Experiment(local=fl.SGD(correct=(fl.Proximal(), fl.Proximal(mu=1)))), ["local.correct", "twice"]),
     (private(aggregate=UNIFORM), ["privatise = CentralDP", "aggregate.denominator"]),
     (private(aggregate=fl.Mean(denominator="expected")), ["privatise = CentralDP", "aggregate.weights"]),
-    (private(aggregate=fl.Median()), ["privatise = CentralDP", "aggregate = median", "DP-SGD"]),
+    (private(aggregate=fl.Median()), ["privatise = CentralDP", "aggregate = Median", "DP-SGD"]),
 ])
 def test_misfits_are_named_with_the_way_out(refused, make, words):
     refused(make, *words)
@@ -41,8 +41,8 @@ def test_misfits_are_named_with_the_way_out(refused, make, words):
 
 def test_the_ways_out_lead_out():
     fl.Experiment(local=fl.SGD(correct=(fl.ControlVariate(),)), aggregate=UNIFORM)
-    fl.Experiment(privatise=fl.Gaussian(), aggregate=PRIVATE)
-    fl.Experiment(privatise=fl.Gaussian(), aggregate=fl.Mean(weights="capped", denominator="expected"))
+    fl.Experiment(privatise=fl.CentralDP(), aggregate=PRIVATE)
+    fl.Experiment(privatise=fl.CentralDP(), aggregate=fl.Mean(weights="capped", denominator="expected"))
     fl.Experiment(local=fl.SGD(correct=(fl.Proximal(), fl.ControlVariate())), aggregate=UNIFORM)
     fl.Experiment(local=fl.SGD(correct=(fl.Proximal(),), momentum=0.9))
 
@@ -52,14 +52,14 @@ def quick(**fields):
 
 
 @pytest.mark.parametrize("fields, words", [
-    ({"schedule": fl.Lockstep(clients=(0, 4))}, ["schedule.clients", "4", "0 to 3"]),
-    ({"attack": fl.SignFlip(liars=(4,))}, ["attack.malicious", "4", "0 to 3"]),
-    ({"distribute": fl.KeepLayers(layers=("9.*",))}, ["distribute.layers", "9.*", "1.weight"]),
+    ({"schedule": fl.Synchronous(clients=(0, 4))}, ["schedule.clients", "4", "0 to 3"]),
+    ({"attack": fl.SignFlip(malicious=(4,))}, ["attack.malicious", "4", "0 to 3"]),
+    ({"distribute": fl.LocalLayers(layers=("9.*",))}, ["distribute.layers", "9.*", "1.weight"]),
     ({"partition": fl.IID(clients=10_000)}, ["partition.clients = 10000", "48"]),
     ({"task": "arrays"}, ["task", "from_arrays"]),
-    ({"net": fl.CNN()}, ["net = cnn", "mlp"]),
-    ({"partition": fl.Masked(), "task": "digits"}, ["partition = masked", "dirichlet"]),
-    ({"partition": fl.Natural(), "task": "digits"}, ["partition = natural", "client="]),
+    ({"net": fl.CNN()}, ["net = CNN", "mlp"]),
+    ({"partition": fl.Masked(), "task": "digits"}, ["partition = Masked", "dirichlet"]),
+    ({"partition": fl.Natural(), "task": "digits"}, ["partition = Natural", "client="]),
 ])
 def test_what_only_the_data_can_tell_is_refused_before_the_first_event(refused, fields, words):
     e = quick(**fields)

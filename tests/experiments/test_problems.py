@@ -24,7 +24,7 @@ def slots(problems):
 def test_all_problems_are_listed_with_and_without_the_data(monkeypatch):
     monkeypatch.setattr(fl.SGD, "train", None)   # nothing is trained
     assert BASE.problems() == []
-    found = BASE.problems(aggregate=fl.Krum(f=3), privatise=fl.Gaussian(), attack=fl.Backdoor(target=77))
+    found = BASE.problems(aggregate=fl.Krum(f=3), privatise=fl.CentralDP(), attack=fl.Backdoor(target=77))
     assert slots(found) == [{"privatise", "aggregate"}, {"attack"}, {"aggregate", "partition", "schedule"}]
     assert all(problem.fix and problem == f"{problem.text}; {problem.fix}" for problem in found)
 
@@ -36,7 +36,7 @@ def test_invalid_values_and_unknown_paths():
 
 def test_a_refusal_carries_its_problems():
     with pytest.raises(fl.BadInput) as spec:
-        BASE.changed(aggregate="krum", privatise="gaussian", fairness="qffl")
+        BASE.changed(aggregate="krum", privatise="central_dp", fairness="qffl")
     with pytest.raises(fl.BadInput) as data:
         ready(BASE.changed(aggregate=fl.Krum(f=3), attack=fl.Backdoor(target=77)), None, "cpu")
     assert len(spec.value.problems) == 3

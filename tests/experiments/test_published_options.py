@@ -90,7 +90,7 @@ def test_the_held_out_share(task, validation, share):
 @pytest.mark.parametrize("batch", [4, None])
 def test_momentum_is_kept_by_each_client(net, batch):
     ours, cohorts, w, clients = loop(BASE.changed(
-        net=net, schedule=fl.Lockstep(sampler=fl.Fixed(m=3)),
+        net=net, schedule=fl.Synchronous(sampler=fl.UniformSampler(m=3)),
         local=fl.SGD(epochs=2, batch=batch, momentum=0.9, keep_momentum=True)))
     for round, ids in enumerate(cohorts, 1):
         w = w + weighted({i: clients[i].update(w, round, 2) for i in ids})
@@ -113,7 +113,7 @@ def test_stragglers_send_partial_work(net):
 @PATHS
 def test_weighted_scaffold_under_client_sampling(net):
     ours, cohorts, w, clients = loop(BASE.changed(
-        net=net, schedule=fl.Lockstep(sampler=fl.Fixed(m=3)),
+        net=net, schedule=fl.Synchronous(sampler=fl.UniformSampler(m=3)),
         local=fl.SGD(epochs=3, batch=None, correct=fl.ControlVariate(weighted=True))))
     own = {i: torch.zeros_like(w) for i in range(len(SIZES))}
     for round, ids in enumerate(cohorts, 1):
@@ -125,7 +125,8 @@ def test_weighted_scaffold_under_client_sampling(net):
 
 
 def test_mimic_keeps_its_first_victim():
-    e = BASE.changed(attack=fl.Mimic(liars=(3,), keep_victim=True), local=fl.SGD(epochs=1, batch=4, lr=1.0), rounds=6)
+    e = BASE.changed(attack=fl.Mimic(malicious=(3,), keep_victim=True), local=fl.SGD(epochs=1, batch=4, lr=1.0),
+                     rounds=6)
     ours, _, w, clients = loop(e)
     extremes = []
     for round in range(1, 7):
@@ -139,7 +140,7 @@ def test_mimic_keeps_its_first_victim():
 
 
 def test_new_state_resumes_exactly(tmp_path):
-    e = BASE.changed(attack=fl.Mimic(liars=(3,), keep_victim=True), schedule=fl.Lockstep(sampler=fl.BySize(m=4)),
+    e = BASE.changed(attack=fl.Mimic(malicious=(3,), keep_victim=True), schedule=fl.Synchronous(sampler=fl.BySize(m=4)),
                      local=fl.SGD(epochs=3, batch=4, momentum=0.5, keep_momentum=True, stragglers=0.5))
     run = fl.run(e, tmp_path / "run", on_round=lambda result: result.round == 2, progress=False)
     assert run.status == "stopped"
@@ -152,7 +153,7 @@ def test_sampling_by_size_equals_successive_weighted_draws():
     drawn = torch.cat([sampler.select(world, range(5), 1, key) for key in keys])
     second = np.array([sum(p * sizes[i] / (1 - p) for j, p in enumerate(sizes) if j != i) for i in range(5)])
     assert drawn.bincount().numpy() / 1500 == pytest.approx(sizes + second, abs=0.04)
-    only = BASE.changed(schedule=fl.Lockstep(sampler=fl.BySize(m=1), clients=(3, 4)), rounds=12)
+    only = BASE.changed(schedule=fl.Synchronous(sampler=fl.BySize(m=1), clients=(3, 4)), rounds=12)
     cohorts = trained(only)[2]
     assert cohorts.count([4]) > 6 and cohorts.count([3]) + cohorts.count([4]) == 12
 
@@ -161,7 +162,7 @@ def test_sampling_by_size_equals_successive_weighted_draws():
     ({"local.stragglers": 0.5}, "raise local.epochs"),
     ({"local": fl.SGD(momentum=0.5, keep_momentum=True, correct=fl.NormaliseSteps())}, "keep_momentum to False"),
     ({"local.correct": fl.ControlVariate(weighted=False)}, "weighted to True"),
-    ({"local.correct": fl.ControlVariate(weighted=True), "aggregate": fl.Median()}, "needs aggregate = mean"),
+    ({"local.correct": fl.ControlVariate(weighted=True), "aggregate": fl.Median()}, "needs aggregate = Mean"),
     ({"schedule.sampler": fl.BySize(), "aggregate.denominator": "expected"}, "favours large clients"),
     ({"task": fl.Digits(), "partition": fl.IID(), "net": fl.Logistic(single_logit=True)}, "needs two classes"),
     ({"task": fl.Digits(), "partition": fl.LabelsPerClient(clients=3, labels=2)}, "use 4 to 10"),

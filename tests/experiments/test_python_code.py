@@ -35,7 +35,7 @@ def test_a_recipe_is_its_name(stride):
      'fl.recipe("dp-fedavg").changed(privatise__epsilon=3.0)'),
     (fl.recipe("dp-fedavg").changed(**{"partition.clients": 500, "seed": 1}),
      'fl.recipe("dp-fedavg").changed(partition__clients=500, seed=1)'),
-    (fl.Experiment(name="mine", distribute=fl.KeepLayers(layers=("1.*",))),
+    (fl.Experiment(name="mine", distribute=fl.LocalLayers(layers=("1.*",))),
      'fl.Experiment(name="mine", method=fl.FedPer(layers=("1.*",)))'),
 ])
 def test_only_what_differs_is_said(e, source):

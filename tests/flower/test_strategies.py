@@ -260,16 +260,16 @@ class Locked(flower.FedAvg):
     (lambda: legacy.FedAdam(initial_parameters=initial(nn.Linear(64, 10))), {}, ("initial_parameters", "net=model")),
     (lambda: flower.DifferentialPrivacyClientSideFixedClipping(flower.FedAvg(), 1, 1, 11), {}, ("clip", "dp-fedavg")),
     (flower.FedAvg, {"local": fl.SGD(correct=(fl.ControlVariate(),))}, ("aggregate",)),
-    (flower.FedAvg, {"privatise": fl.Gaussian(noise_multiplier=1.0)}, ("aggregate",)),
+    (flower.FedAvg, {"privatise": fl.CentralDP(noise_multiplier=1.0)}, ("aggregate",)),
     (lambda: fl.Bucketing(then=flower.FedMedian()), {}, ("nested",))])
 def test_what_cannot_work_is_refused(train, refused, make, fields, words):
     refused(lambda: train(make(), **fields), *words)
 
 
 @pytest.mark.parametrize("fields", [
-    {"attack": fl.SignFlip(), "encode": fl.TopK()}, {"distribute": fl.KeepLayers(layers=("2.*",))},
-    {"schedule": fl.Lockstep(sampler=fl.Fixed(m=5), dropout=0.2)}, {"server": fl.Momentum()},
-    {"privatise": fl.LocalNoise(noise_multiplier=1.0, secret_noise=False)}], ids=lambda fields: "-".join(fields))
+    {"attack": fl.SignFlip(), "encode": fl.TopK()}, {"distribute": fl.LocalLayers(layers=("2.*",))},
+    {"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=5), dropout=0.2)}, {"server": fl.ServerMomentum()},
+    {"privatise": fl.LocalDP(noise_multiplier=1.0, secret_noise=False)}], ids=lambda fields: "-".join(fields))
 def test_flowers_median_combines_with_other_parts_like_ours(train, fields):
     theirs, ours = train(flower.FedMedian(), **fields), train(fl.Median(), **fields)
     assert theirs.history["loss"].to_numpy() == pytest.approx(ours.history["loss"].to_numpy(), rel=1e-9)

@@ -154,7 +154,7 @@ def test_own_models(compare, name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("changes", [
-    architectures.FUNCTIONS | {"distribute": fl.KeepLayers(layers=["@norm"]), "fairness": fl.TERM()},
+    architectures.FUNCTIONS | {"distribute": fl.LocalLayers(layers=["@norm"]), "fairness": fl.TERM()},
     pytest.param({"net": fl.ResNet18(width=2), "rounds": 1}, marks=pytest.mark.release)],
     ids=["functions", "resnet"])
 def test_methods_on_a_batch_norm_model(compare, changes):
@@ -169,7 +169,7 @@ def test_text_tasks_train_evaluate_and_generate(gpu, run, tmp_path, kind, model,
     pytest.importorskip("peft")
     path = tiny_model(tmp_path, model, layers=1, chat=True)
     e = fl.Experiment(task=fl.from_texts(tiny_texts(16), tokenizer=path, **options), partition=fl.IID(clients=2),
-                      net=fl.Lora(of=fl.HuggingFace(path=path)), local=fl.SGD(steps=2, batch=4), rounds=1)
+                      net=fl.LoRA(of=fl.HuggingFace(path=path)), local=fl.SGD(steps=2, batch=4), rounds=1)
     if "labels" not in options:
         e = e.changed(**{"evaluate.readings": (*e.evaluate.readings, fl.TextMetrics(length=4, samples=2))})
     with gpu(kind=kind):

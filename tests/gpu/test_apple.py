@@ -32,9 +32,10 @@ def small(**fields):
 
 @pytest.mark.parametrize("fields", [
     lambda: {"aggregate": fl.GeometricMedian(), "fairness": fl.TERM()},
-    lambda: {"privatise": fl.LocalNoise(mechanism="laplace", noise_multiplier=1.0, secret_noise=False),
+    lambda: {"privatise": fl.LocalDP(mechanism="laplace", noise_multiplier=1.0, secret_noise=False),
              "local": fl.AdamW()},
-    lambda: {"local": fl.PrivateSGD(batch=8, noise_multiplier=1.0, secret_noise=False), "encode": fl.SecureSum()},
+    lambda: {"local": fl.PrivateSGD(batch=8, noise_multiplier=1.0, secret_noise=False),
+             "encode": fl.SecureAggregation()},
     lambda: {"task": fl.from_datasets(TensorDataset(torch.tensor(X), torch.tensor(X[:, :1])), loss=nn.MSELoss()),
              "net": nn.Linear(3, 1).double()},
     lambda: {"task": fl.from_datasets([*zip(X, Y, strict=True)], loss=nn.CrossEntropyLoss(torch.tensor(X[0, :2] ** 2))),

@@ -18,7 +18,7 @@ def two_rounds(six_rounds):
 @pytest.mark.filterwarnings("ignore:the parent's rounds were recomputed and differ")
 @pytest.mark.filterwarnings("ignore:from round 2 the run continued with device cpu")
 def test_a_branch_continues_on_the_gpu_or_on_the_cpu(gpu, tmp_path, two_rounds):
-    changes = {"attack": fl.SignFlip(liars=(3,)), "personalise": fl.recipe("ditto").personalise}
+    changes = {"attack": fl.SignFlip(malicious=(3,)), "personalise": fl.recipe("ditto").personalise}
     with gpu():
         parent = fl.run(two_rounds, tmp_path / "parent", device="cuda")
         branches = [parent.branch(1, out=tmp_path / "gpu", **changes)]

@@ -33,7 +33,7 @@ def test_launches_and_synchronisations(gpu, name):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("changes", [{}, {"aggregate": fl.Krum()}, {"privatise": fl.Gaussian(), "aggregate": fl.Mean(
+@pytest.mark.parametrize("changes", [{}, {"aggregate": fl.Krum()}, {"privatise": fl.CentralDP(), "aggregate": fl.Mean(
     weights="uniform", denominator="expected")}], ids=["mean", "Krum", "central DP"])
 def test_recording_the_round_picture_adds_no_synchronisation_per_client(gpu, changes):
     def waits(clients, record):

@@ -9,7 +9,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.core import large_tensors
-from fedlab_widgets.core.client_table import Table
+from fedlab_widgets.core.client_table import ClientTable
 from fedlab_widgets.core.data import client_data
 from fedlab_widgets.core.events import Evaluated, RoundEnded, Started, Warned
 from fedlab_widgets.core.threads import full_precision
@@ -90,10 +90,10 @@ def switches():
             torch.backends.cudnn.benchmark, "CUBLAS_WORKSPACE_CONFIG" in os.environ)
 
 
-@pytest.mark.parametrize(("device", "requested", "revision", "during", "recorded"), [
-    ("cuda", False, 2, (False, False, True, False), False), ("cuda", True, 2, (True, False, False, True), True),
-    ("cuda", False, 1, (True, True, True, True), False), ("cpu", True, 2, (False, False, True, False), None)])
-def test_determinism_holds_only_while_a_round_computes(gpu, monkeypatch, device, requested, revision, during, recorded):
+@pytest.mark.parametrize(("device", "requested", "during", "recorded"), [
+    ("cuda", False, (False, False, True, False), False), ("cuda", True, (True, False, False, True), True),
+    ("cpu", True, (False, False, True, False), None)])
+def test_determinism_holds_only_while_a_round_computes(gpu, monkeypatch, device, requested, during, recorded):
     def train(model, loader, client):
         seen.add(switches())
 
@@ -101,8 +101,7 @@ def test_determinism_holds_only_while_a_round_computes(gpu, monkeypatch, device,
     monkeypatch.setattr(torch.backends.cudnn, "benchmark", True)
     monkeypatch.delenv("CUBLAS_WORKSPACE_CONFIG", raising=False)
     with gpu():
-        plan, executor = preparation.ready(small(local=train, deterministic=requested), fl.OneByOne(), device,
-                                       revision=revision)
+        plan, executor = preparation.ready(small(local=train, deterministic=requested), fl.OneByOne(), device)
         for event in session._events(plan, executor, lambda: False):
             assert switches() == (False, False, True, False)
             assert not isinstance(event, Started) or event.settings.get("deterministic") is recorded
@@ -209,7 +208,7 @@ def test_data_larger_than_the_gpu(gpu):
 def test_client_state_stays_on_the_gpu_in_proportion_to_its_memory(gpu, memory, taken, stays):
     with gpu(memory=memory):
         _other = torch.empty(taken, device="cuda")
-        table = Table(10, torch.zeros(100, device="cuda"))
+        table = ClientTable(10, torch.zeros(100, device="cuda"))
         for client in range(10):
             table.scatter(torch.tensor([client]), torch.full((1, 100), float(client)))
         assert table.touched.is_cuda is stays

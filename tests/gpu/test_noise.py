@@ -19,7 +19,7 @@ DRAWS = [(noise.normals, seeds.normals), (noise.uniforms, seeds.uniforms)]
 @pytest.mark.parametrize("kind", ["cuda", "mps"])
 @pytest.mark.parametrize("draw, mean, variance", [(noise.normals, 0, 1), (noise.uniforms, 1 / 2, 1 / 12)])
 def test_a_draw_takes_one_launch_and_depends_on_its_key_alone(gpu, kind, draw, mean, variance):
-    with gpu(kind=kind) as card, noise.for_revision(2):
+    with gpu(kind=kind) as card, noise.from_device():
         like, state = torch.empty(0, device=kind), card.generator.get_state()
         together = draw(KEYS, N, like)
         assert card.counts == {"launches": 4} and together.device == like.device
@@ -32,11 +32,11 @@ def test_a_draw_takes_one_launch_and_depends_on_its_key_alone(gpu, kind, draw, m
 
 
 @pytest.mark.parametrize("draw, portable", DRAWS)
-@pytest.mark.parametrize("revision, device, dtype, n", [
-    (1, "cuda", torch.float32, N), (2, "cpu", torch.float32, N), (2, "cuda", torch.float64, N),
-    (2, "cuda", torch.float32, noise.SMALL)], ids=["older run", "cpu", "float64", "small"])
-def test_other_draws_are_the_same_on_every_device(gpu, draw, portable, revision, device, dtype, n):
-    with gpu() as card, noise.for_revision(revision):
+@pytest.mark.parametrize("device, dtype, n", [
+    ("cpu", torch.float32, N), ("cuda", torch.float64, N),
+    ("cuda", torch.float32, noise.SMALL)], ids=["cpu", "float64", "small"])
+def test_other_draws_are_the_same_on_every_device(gpu, draw, portable, device, dtype, n):
+    with gpu() as card, noise.from_device():
         found = draw(KEYS, n, torch.empty(0, dtype=dtype, device=device))
         assert n == N or card.counts["launches"] == card.counts["waits"] == 0
     assert (found.device.type, found.dtype) == (device, dtype)
@@ -44,15 +44,15 @@ def test_other_draws_are_the_same_on_every_device(gpu, draw, portable, revision,
 
 
 @pytest.mark.parametrize("changes, operator", [
-    ({"privatise": fl.Gaussian(noise_multiplier=1.0, secret_noise=False),
-      "schedule": fl.Lockstep(sampler=fl.Poisson(q=0.8)),
+    ({"privatise": fl.CentralDP(noise_multiplier=1.0, secret_noise=False),
+      "schedule": fl.Synchronous(sampler=fl.PoissonSampler(q=0.8)),
       "aggregate": fl.Mean(weights="uniform", denominator="expected")}, "normal_"),
-    ({"privatise": fl.LocalNoise(noise_multiplier=0.01, secret_noise=False)}, "normal_"),
-    ({"attack": fl.GaussianNoise(std=0.01, liars=(1,))}, "normal_"), ({"encode": fl.Quantise()}, "uniform_")],
+    ({"privatise": fl.LocalDP(noise_multiplier=0.01, secret_noise=False)}, "normal_"),
+    ({"attack": fl.GaussianNoise(std=0.01, malicious=(1,))}, "normal_"), ({"encode": fl.Quantise()}, "uniform_")],
     ids=["central", "local", "attack", "codec"])
-def test_runs_use_it_from_revision_2_in_any_chunks(gpu, some, tmp_path, changes, operator):
+def test_runs_use_it_in_any_chunks(gpu, some, tmp_path, changes, operator):
     e = some(net=fl.MLP(hidden=(64,)), local=fl.SGD(steps=1), rounds=1, partition=fl.IID(clients=2),
-             evaluate=fl.Evaluation(readings=(fl.Accuracy(),)), **{"schedule": fl.Lockstep()} | changes)
+             evaluate=fl.Evaluation(readings=(fl.Accuracy(),)), **{"schedule": fl.Synchronous()} | changes)
 
     def model(name, device, **options):
         return fl.run(e, out=tmp_path / name, device=device, progress=False, **options).tensor("model")
@@ -61,9 +61,7 @@ def test_runs_use_it_from_revision_2_in_any_chunks(gpu, some, tmp_path, changes,
         new = model("new", "cuda")
         assert card.operators[operator] > 0
         torch.testing.assert_close(model("chunked", "cuda", chunk=1), new)
-        old = toy.run(prepare(e, world_of(e, torch.device("cuda:0"), revision=1)), 1)[0].model.cpu()
-    assert not torch.allclose(new, old, atol=1e-4)
-    torch.testing.assert_close(old, model("cpu", "cpu"))
+    assert not torch.allclose(new, model("cpu", "cpu"), atol=1e-4)
 
 
 @pytest.mark.parametrize("kind, mechanism, fairness", [
@@ -81,7 +79,7 @@ def test_private_statistics_are_those_of_the_cpu(gpu, kind, mechanism, fairness)
 @pytest.mark.parametrize("kind", ["cuda", "mps"])
 def test_shared_noise_gives_the_cpus_model(gpu, kind):
     local = fl.SGD().private(epsilon=2, shared_by=6)
-    e = experiment("", ("reweigh", "fair_thresholds"), local=local, encode="secure_sum", rounds=2)
+    e = experiment("", ("reweigh", "fair_thresholds"), local=local, encode="secure_aggregation", rounds=2)
     expected = toy.run(planned(e), 2)[0]
     with gpu(kind=kind):
         found = toy.run(prepare(e, world_of(e, torch.device(kind, 0))), 2)[0]

@@ -4,7 +4,6 @@ import os
 import random
 import threading
 import traceback
-from dataclasses import replace
 
 import numpy as np
 import psutil
@@ -124,13 +123,13 @@ def two_epochs(world):
         return torch.cat([x.cpu() for _ in range(2) for _, x, _ in batches])
 
 
-def test_only_new_runs_on_a_gpu_seed_each_batch(gpu):
+def test_runs_on_a_gpu_seed_each_batch(gpu):
     e = experiment(dataset())
     on_cpu = two_epochs(world_of(e, torch.device("cpu")))
     with gpu():
         world = world_of(e, torch.device("cuda", 0))
-        earlier, new, again = map(two_epochs, (replace(world, revision=1), world, world))
-    assert torch.equal(earlier, on_cpu) and torch.equal(new, again)
+        new, again = two_epochs(world), two_epochs(world)
+    assert torch.equal(new, again)
     assert torch.equal(new[:, 0], on_cpu[:, 0]) and not torch.equal(new, on_cpu)
     assert new[:, 1:].unique().numel() == new[:, 1:].numel()
 

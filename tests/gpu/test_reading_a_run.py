@@ -100,7 +100,7 @@ def test_the_export_loads_without_a_gpu(gpu, tmp_path, gpu_present):
 def test_tokens_and_a_hidden_state_on_the_gpu_with_local_layers(gpu, tmp_path):
     tokens = (X.abs() * 4).long() % 9
     with gpu():
-        run = trained(tmp_path, fl.from_arrays(tokens, Y), net=Tagger(), distribute=fl.KeepLayers(layers=("head.*",)))
+        run = trained(tmp_path, fl.from_arrays(tokens, Y), net=Tagger(), distribute=fl.LocalLayers(layers=("head.*",)))
         model = run.model(1)
         expected = model.head(model.gru(model.embed(tokens))[0][:, -1]).argmax(1)
         assert np.array_equal(run.predict(tokens, client=1), expected)

@@ -115,13 +115,13 @@ MODELS = {
 METHODS = {
     "epochs": {"local": fl.SGD(batch=4, epochs=2, momentum=0.9, weight_decay=0.1, clip=0.5, stragglers=0.5)},
     "steps, FedProx, label flipping": {"local": fl.SGD(batch=4, steps=3, correct=fl.Proximal(mu=0.5)),
-                                       "attack": fl.LabelFlip(liars=(0, 3))},
+                                       "attack": fl.LabelFlip(malicious=(0, 3))},
     "full batches": {"local": fl.SGD(batch=None)},
     "class weights": {"task": {"loss": nn.CrossEntropyLoss(torch.tensor([1.0, 2.0, 5.0]))}}}
 WITH_STATE = {
     "SCAFFOLD": {"local": fl.SGD(batch=4, correct=fl.ControlVariate()), "aggregate": fl.Mean(weights="uniform")},
     "FedBN, kept momentum": {"local": fl.SGD(batch=4, momentum=0.5, keep_momentum=True),
-                             "distribute": fl.KeepLayers(layers=["@norm"])},
+                             "distribute": fl.LocalLayers(layers=["@norm"])},
     "AdamW": {"local": fl.AdamW(batch=4, steps=2, eps=1e-3, clip=0.5, keep=True)},
     "Adam": {"local": fl.Adam(batch=4, eps=1e-3, weight_decay=0.1, correct=fl.Proximal())}}
 
@@ -211,15 +211,15 @@ def test_a_failure_in_the_first_round_falls_back_to_plain_pytorch(gpu, monkeypat
 
 
 def test_the_choice_of_path(gpu, monkeypatch):
-    def choice(executor=None, device="cuda", revision=2):
-        used = settings(*ready(e, executor, device, revision=revision))
+    def choice(executor=None, device="cuda"):
+        used = settings(*ready(e, executor, device))
         assert ("stacked" in used["why"]) == (used["path"] == "vmap")
         return used["path"]
 
     e = experiment(cnn)
     assert choice(fl.Stacked(), "cpu") != "vmap"
     with gpu():
-        assert (choice(fl.OneByOne()), choice(revision=1)) == ("plain", "plain")
+        assert choice(fl.OneByOne()) == "plain"
         monkeypatch.setattr(fast_path_checks, "MOST_PARAMETERS", 10)
         assert (choice(), choice(fl.Stacked())) == ("plain", "vmap")
 
@@ -319,7 +319,8 @@ def test_the_default_chunk_fits_the_cohort_and_the_activations(gpu):
         return ready(e, None, "cuda")[1].chunk
 
     with gpu(memory=10**7):
-        assert chunk(1) == 8 and chunk(1, schedule=fl.Lockstep(sampler=fl.Fixed(m=3))) == 3 and chunk(32) == 2
+        assert chunk(1) == 8 and chunk(1,
+                                       schedule=fl.Synchronous(sampler=fl.UniformSampler(m=3))) == 3 and chunk(32) == 2
 
 
 def test_each_retry_halves_the_clients_that_ran(gpu):

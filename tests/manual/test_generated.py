@@ -1,6 +1,5 @@
 import pytest
 
-from fedlab_widgets.core.spec.aliases import public_name
 from fedlab_widgets.core.spec.plain_version import PLAIN_VERSIONS
 
 from . import write_commands, write_glossary, write_measurements, write_parts, write_sources
@@ -17,4 +16,4 @@ def test_the_manual_shows_the_current_source_of_every_short_version():
     for page in write_sources.PAGES:
         assert page.read_text(encoding="utf-8") == write_sources.text(page), "run python -m tests.regenerate reference"
     shown = {block["name"] for block in write_sources.BLOCK.finditer(write_sources.text(write_sources.PAGES[0]))}
-    assert shown == {public_name(cls) for cls in PLAIN_VERSIONS}
+    assert shown == {cls.__name__ for cls in PLAIN_VERSIONS}

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.aliases import PUBLIC_NAMES
 from fedlab_widgets.core.spec.part import Part
 
 PAGE = Path(__file__).resolve().parents[2] / "notebooks" / "docs" / "reference" / "parts.md"
@@ -38,7 +37,7 @@ def summary(name: str) -> str:
 
 def sections() -> Iterator[str]:
     yield INTRODUCTION
-    public = {name: getattr(fl, name) for name in sorted(fl.__all__) if name not in PUBLIC_NAMES}
+    public = {name: getattr(fl, name) for name in sorted(fl.__all__)}
     parts = {name: cls for name, cls in public.items() if inspect.isclass(cls) and issubclass(cls, Part)}
     slots = sorted({cls.slot for cls in parts.values()})
     for slot in slots:

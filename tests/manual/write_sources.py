@@ -1,6 +1,6 @@
 """Fill the manual's code blocks that show `fl.source`, so that each algorithm is written only once.
 
-Such a block follows a comment with its call, as in `<!-- fl.source(fl.Scaffold()) -->`.
+Such a block follows a comment with its call, as in `<!-- fl.source(fl.SCAFFOLD()) -->`.
 """
 
 import re

@@ -1,7 +1,5 @@
-"""Every notebook of the course runs from top to bottom (with a small budget), and is committed without widget state;
-earlier lessons, whose copies lie in users' folders (`older`), still find what they import, and run."""
+"""Every notebook of the course runs to its end (with a small budget), and is committed without widget state."""
 
-import ast
 import json
 import os
 import re
@@ -24,17 +22,15 @@ from ..tiny_photos import tiny_vit
 COURSE = Path(__file__).parents[2] / "notebooks"
 NOTEBOOKS = notebooks(COURSE)
 LESSONS = [*lessons(COURSE), *notebooks(COURSE / "de")]
-OLDER = sorted(Path(__file__).with_name("older").glob("*.ipynb"))
 TUTORIALS = COURSE / "tutorials"
 # They need Flower or a model, and have tests of their own.
 SPECIAL = {"5_from_the_lab_to_three_sites", "7_fine_tune_a_language_model", "8_from_photos_to_a_private_model"}
 REPRESENTATIVES = [
     *(path for path in notebooks(TUTORIALS) if path.stem not in SPECIAL),
-    COURSE / "01_one_model.ipynb", COURSE / "11_who_is_treated_differently.ipynb", COURSE / "de/01_ein_modell.ipynb",
-    Path(__file__).with_name("older") / "02_your_own_part.ipynb"]
+    COURSE / "01_one_model.ipynb", COURSE / "11_who_is_treated_differently.ipynb", COURSE / "de/01_ein_modell.ipynb"]
 # They need a real model, and run only in `python -m tests.regenerate`.
 DOWNLOADS = {"requests", "search_by_language_model", "lora_in_less_memory", "seeds_instead_of_weights"}
-OTHERS = [path for path in (*NOTEBOOKS, *OLDER) if path not in REPRESENTATIVES and path.stem not in SPECIAL | DOWNLOADS]
+OTHERS = [path for path in NOTEBOOKS if path not in REPRESENTATIVES and path.stem not in SPECIAL | DOWNLOADS]
 STATIC = {"text/plain", "text/html", "text/markdown", "text/latex", "image/png", "image/jpeg", "image/svg+xml"}
 
 
@@ -134,15 +130,6 @@ def test_lessons_in_full_with_every_question_answered(tmp_path, execute):
         execute(copy, copy.parent)
     answered = AnswerFile(copies[0].parent).read().questions
     assert len(answered) > 6 * len(copies) and all(its.tries[-1].right for its in answered.values())
-
-
-@pytest.mark.parametrize("path", OLDER, ids=lambda p: p.stem)
-def test_older_lessons_find_what_they_import(path):
-    cells = [cell for cell in json.loads(path.read_text(encoding="utf-8"))["cells"] if cell["cell_type"] == "code"]
-    lines = [line for cell in cells for node in ast.parse("".join(cell["source"])).body
-             if isinstance(node, (ast.Import, ast.ImportFrom)) for line in [ast.unparse(node)]]
-    assert any("fedlab_widgets" in line for line in lines)
-    exec("\n".join(lines), {})
 
 
 @pytest.mark.slow

@@ -18,7 +18,7 @@ SHIPPED = [
     fl.Digits,
     fl.FedHeartDisease,
     fl.HeartDisease,
-    fl.Mnist,
+    fl.MNIST,
     fl.Parkinsons,
 ]
 
@@ -30,7 +30,7 @@ def austen():
 @cache
 def dark_digits(size):
     """A thousand MNIST digits on a background of -1, which is how image files are read."""
-    data = fl.Mnist(pixels="unit").load()
+    data = fl.MNIST(pixels="unit").load()
     x = 2 * torch.nn.functional.interpolate(data.x[:2000], size, mode="bilinear") - 1
     return fl.from_arrays(x[:1000], data.y[:1000], test=(x[1000:], data.y[1000:2000]))
 

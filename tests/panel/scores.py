@@ -88,7 +88,7 @@ def scores(e):
     for name, privacy in PRIVACY.items():
         changes = {"local": e.local.private(**privacy)} if privacy else {}
         if name.startswith("shared"):
-            changes["encode"] = fl.SecureSum()
+            changes["encode"] = fl.SecureAggregation()
             if e.problems(**changes):  # as with Adam
                 found["score", name] = metrics["metric", name] = np.nan
                 continue

@@ -26,8 +26,8 @@ SETTINGS = {
     "Adult": fl.Experiment(task=fl.Adult(), net=fl.Logistic(), local=fl.SGD(steps=10), rounds=10),
     "Counties": fl.Experiment(task=fl.Counties(), rounds=12),
     "Parkinsons": fl.Experiment(task=fl.Parkinsons(), rounds=10),
-    "Mnist": fl.Experiment(
-        task=fl.Mnist(), net=fl.Logistic(), partition=fl.Dirichlet(alpha=0.3), local=fl.SGD(steps=5), rounds=10
+    "MNIST": fl.Experiment(
+        task=fl.MNIST(), net=fl.Logistic(), partition=fl.Dirichlet(alpha=0.3), local=fl.SGD(steps=5), rounds=10
     ),
     # The rule was chosen on those above.
     "FedHeartDisease": fl.Experiment(task=fl.FedHeartDisease(), rounds=10),
@@ -42,7 +42,7 @@ CHANGES = {
     "FedAvgM": lambda e: {"method": fl.FedAvgM()},
     "batch 33": lambda e: {"local.batch": 33},
     "lower rate": lambda e: {"local.lr": e.local.lr / 4},
-    "sampling": lambda e: {"schedule.sampler": fl.Fixed(m=2)},
+    "sampling": lambda e: {"schedule.sampler": fl.UniformSampler(m=2)},
     "quantisation": lambda e: {"encode": fl.Quantise()},
     "top-k": lambda e: {"encode": fl.TopK(fraction=0.02)},
     "median": lambda e: {"aggregate": fl.Median()},

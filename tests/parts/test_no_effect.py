@@ -40,8 +40,8 @@ INERT = [
     ("fairness", fl.TERM(), ONE_CLIENT),
     ("fairness", fl.QFFL(q=0), {}),
     ("attack", fl.Scaled(factor=1), {}),
-    ("attack", fl.Scaled(liars=0.01), {}),
-    ("server", fl.Momentum(beta=0), {}),
+    ("attack", fl.Scaled(malicious=0.01), {}),
+    ("server", fl.ServerMomentum(beta=0), {}),
     ("encode", fl.TopK(fraction=1), {}),
     ("encode", fl.RandomMask(fraction=1), {}),
     ("encode", fl.LowRank(rank=64), {}),
@@ -85,12 +85,12 @@ def test_a_part_without_effect_warns_and_its_fix_helps(path, part, settings):
 @pytest.mark.parametrize(("path", "part", "settings"), [
     ("local.correct", fl.NormaliseSteps(), {}),
     ("local.correct", fl.NormaliseSteps(), {"local.steps": 3, "local.stragglers": 0.5}),
-    ("local.correct", fl.ControlVariate(), ONE_STEP | {"schedule.sampler": fl.Fixed(m=2)}),
+    ("local.correct", fl.ControlVariate(), ONE_STEP | {"schedule.sampler": fl.UniformSampler(m=2)}),
     ("local.correct", fl.ControlVariate(), ONE_STEP | {"encode": fl.Sign()}),
     ("fairness", fl.Reweigh(), UNMIXED),
     ("fairness", fl.Reweigh(scope="local"), {}),
     ("fairness", fl.Steer(unique=0, redundant=0), {}),
-    ("server", fl.Momentum(beta=0, lr=2), {}),
+    ("server", fl.ServerMomentum(beta=0, lr=2), {}),
 ])
 def test_a_part_with_an_effect_does_not_warn(path, part, settings):
     plain = BASE.changed(**settings)
@@ -106,7 +106,7 @@ def test_top_k_warns_once_its_indices_cost_more_than_it_saves(fraction):
     assert bool(remarks(sparse, fl.TopK)) == (sent >= plain) == (fraction == 0.7)
 
 
-@pytest.mark.parametrize("mechanism", [fl.LocalNoise, fl.Gaussian])
+@pytest.mark.parametrize("mechanism", [fl.LocalDP, fl.CentralDP])
 def test_notes_on_large_noise_have_no_exponent(mechanism):
     private = BASE.changed(privatise=mechanism(noise_multiplier=5000), **{"aggregate.denominator": "expected"})
     notes = examined(private)[1].notes

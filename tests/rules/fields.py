@@ -11,13 +11,14 @@ from fedlab_widgets.core.events import Warned
 
 # The toy experiment is too short or too uniform for some fields. These values and settings let them show.
 FEW = {"partition": fl.IID(clients=4)}
-UNEQUAL = {"partition": fl.Quantity(clients=5, min_rows=8), "schedule": fl.Lockstep(sampler=fl.Poisson(q=0.5))}
+UNEQUAL = {"partition": fl.Quantity(clients=5, min_rows=8),
+           "schedule": fl.Synchronous(sampler=fl.PoissonSampler(q=0.5))}
 MANY_CLASSES, HIDDEN = {"task": toy.Excerpt(of=fl.Digits())}, {"net": fl.MLP(hidden=(4, 4))}
-VALUES = {"drift": {"every": 1}, "reputation": {"patience": 0, "beta": 0.99}, "poisson": {"q": 0.6},
-          "come_and_go": {"join": 2, "leave": 1, "period": 3}, "lockstep": {"sampler": fl.Fixed(m=2)},
+VALUES = {"drift": {"every": 1}, "reputation": {"patience": 0, "beta": 0.99}, "poisson_sampler": {"q": 0.6},
+          "come_and_go": {"join": 2, "leave": 1, "period": 3}, "synchronous": {"sampler": fl.UniformSampler(m=2)},
           "krum": {"f": 3, "select": 2}, "aggregator_tree": {"capacity": 3},
           "election": {"size": 4, "quotas": 0.0, "bias": 0.9},
-          "modest": {"sample": 5, "enough": 0.8, "there": fl.Poisson(q=0.7)}, "adaptive_sampling": {"size": 3},
+          "modest": {"sample": 5, "enough": 0.8, "there": fl.PoissonSampler(q=0.7)}, "adaptive_sampling": {"size": 3},
           "offsite": {"of": fl.CharTransformer(width=4, layers=7, heads=1), "kept": 2},
           "soft_mask": {"cut": 0.999}}
 SETTINGS = {"mean": UNEQUAL, "contrastive": HIDDEN, "feature_distillation": HIDDEN, "drive": MANY_CLASSES,
@@ -29,7 +30,8 @@ SETTINGS = {"mean": UNEQUAL, "contrastive": HIDDEN, "feature_distillation": HIDD
             **dict.fromkeys(("drift", "fedntd", "class_incremental", "labels_per_client", "noisy_labels"),
                             MANY_CLASSES),
             **{name: {"rounds": 4} for name in ("anchor_sampling", "sybil_wall", "ordered_dropout")},
-            **{name: {"rounds": 12} for name in ("buffer", "fixed_tick", "modest", "election", "adaptive_sampling")},
+            **{name: {"rounds": 12}
+               for name in ("buffered_async", "fixed_tick", "modest", "election", "adaptive_sampling")},
             "come_and_go": {"rounds": 4}, "krum": MANY_CLASSES, "deep_to_shallow": HIDDEN}
 # Fields that a run reads, but that only other data or a later call can show.
 NOT_SHOWN = {

@@ -1,7 +1,6 @@
 """Defaults work without tuning, and explicit values, saved specs and stored sweeps keep their meaning."""
 
 import json
-from dataclasses import replace
 from functools import cache, partial
 
 import numpy as np
@@ -16,11 +15,9 @@ from sklearn.pipeline import make_pipeline
 from sklearn.preprocessing import StandardScaler
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.spec import index
 from fedlab_widgets.experiments.python_code import expression
 from fedlab_widgets.experiments.recipes import BOOK
-from fedlab_widgets.studies import sweep_grid
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 QUIET = {"every": 30, "readings": (fl.Accuracy(),), "record_updates": False}
@@ -49,12 +46,13 @@ def test_only_methods_that_need_their_own_weights_bring_them():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("method, mean, sampled", [
-    (fl.Scaffold(), fl.Mean(), 2), (fl.FedDyn(alpha=1.0), fl.Mean(denominator="expected"), 2),
+    (fl.SCAFFOLD(), fl.Mean(), 2), (fl.FedDyn(alpha=1.0), fl.Mean(denominator="expected"), 2),
     (fl.FedDyn(alpha=1.0), UNIFORM, 3)], ids=str)
 def test_drift_corrections_find_the_minimum_of_the_weighted_loss(line, played, method, mean, sampled):
     rows = ((1.0, 1, 0), (2.0, 0, 0), (1.0, 0, 0), (1.0, 2, 1), (0.5, 1, 2), (1.0, 1, 2))
     e = line(rows, local=fl.SGD(lr=0.1, steps=4, batch=None, correct=method.parts["correct"]), aggregate=mean,
-             schedule=fl.Lockstep(sampler=fl.Fixed(m=sampled)), rounds=60, evaluate=fl.Evaluation(**QUIET)).experiment
+             schedule=fl.Synchronous(sampler=fl.UniformSampler(m=sampled)), rounds=60,
+             evaluate=fl.Evaluation(**QUIET)).experiment
     x, y, client = torch.tensor(rows, dtype=torch.float64).T
     weight = 1 / client.long().bincount()[client.long()] if mean == UNIFORM else 1
     state = [state for _, state in played(e, fl.Stacked())[1] if state is not None][-1]
@@ -157,78 +155,7 @@ def test_every_defence_has_an_attacker():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name, changes", [
-    ("scaffold", {"partition.skew": 0.5}), ("krum", {"fairness": fl.Reweigh()}), ("bulyan", {"partition.skew": 0.5}),
-    ("fedadam", {"method": fl.FairFed()}), ("krum", {"task": "digits"}), ("qsgd", {"task": fl.Parkinsons()}),
-    ("moon", {"partition": fl.Masked()})])
-def test_a_change_that_fits_only_a_recipes_former_setting_keeps_it(name, changes):
-    with pytest.warns(UserWarning, match=name):
-        found = fl.recipe(name).changed(rounds=2).changed(**changes)
-    former = fl.Experiment(name=name, method=fl.recipe(name).method, rounds=2,
-                           partition=fl.ByGroup(clients=20 if name == "bulyan" else 10))
-    assert found == former.changed(**changes)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name, changes", [
-    ("flag", {"attack.std": 3.0}), ("fedd2s", {"local.mu": 1.0}), ("crash", {"net.kept": 1}),
-    ("dp-fedavg", {"task": "digits"}), ("dp-fedavg", {"fairness": fl.Reweigh()}), ("backdoor", {"task": "digits"}),
-    ("ditto", {"partition": fl.IID()}), ("fairfed", {"task": "two_gaussians"})])
-def test_an_earlier_program_gets_the_recipe_that_it_was_written_for(name, changes):
-    with pytest.warns(UserWarning, match=name):
-        found = fl.recipe(name).changed(**changes)
-    assert found == former_recipe(name).changed(**changes) and former_recipe(name) != fl.recipe(name)
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["ditto", "heterofl", "dp-fedavg", "fairfed", "crash"])
-def test_exported_code_does_not_fall_back_to_a_former_recipe(name):
+def test_exported_code_gives_the_changed_recipe(name):
     e = fl.recipe(name).changed(**{"partition.clients": 50 if name != "crash" else 3})
     assert eval(expression(e), {"fl": fl}) == e
-
-
-@pytest.mark.slow
-def test_all_rows_of_a_sweep_share_the_setting_of_a_recipe():
-    grid = sweep_grid.Grid.of(fl.recipe("krum"), {"fairness": {"none": (), "reweighing": fl.Reweigh()}})
-    assert {cell.task for cell in grid.cells.values()} == {fl.Adult()}
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("then, now", [
-    (lambda: {"local": fl.PrivateSGD(clip=1)}, lambda: {"local": fl.PrivateSGD()}),
-    (lambda: {"method": fl.Scaffold(weighted=False), "aggregate": UNIFORM, "name": "scaffold"},
-     lambda: {"method": fl.Scaffold()}),
-    (lambda: {"method": fl.FedPAQ(), "aggregate": UNIFORM, "name": "fedpaq"}, lambda: {"method": fl.FedPAQ()}),
-    (lambda: PFEDME | {"aggregate": UNIFORM}, lambda: PFEDME),
-    (lambda: {"attack": fl.SignFlip(scale=1)}, lambda: {"attack": fl.SignFlip()}),
-    (lambda: {"method": fl.QFedAvg(q=1)}, lambda: {"method": fl.QFedAvg()}),
-    (lambda: {"method": fl.FedAdagrad(lr=0.1)}, lambda: {"method": fl.FedAdagrad()}),
-    (lambda: {"method": fl.Moon(mu=1)}, lambda: {"method": fl.Moon()}),
-    (lambda: dict(former_recipe("fairfed")), lambda: dict(fl.recipe("fairfed"))),
-    (lambda: dict(former_recipe("fedka")), lambda: dict(fl.recipe("fedka"))),
-    (lambda: {"task": wine(), "local": fl.SGD(epochs=1)}, lambda: {"task": wine()}),
-    (lambda: {"evaluate": fl.Evaluation(patience=2, monitor="test")}, lambda: {"evaluate": fl.Evaluation(patience=2)}),
-    (lambda: {"name": "krum", "aggregate": fl.Krum(), "task": fl.Adult(), "partition": fl.ByGroup()},
-     lambda: dict(fl.recipe("krum")))])
-def test_a_stored_sweep_keeps_the_former_defaults(then, now, tmp_path, monkeypatch):
-    def sweep(fields):
-        e = fl.Experiment(**{"task": fl.Digits(), "partition": fl.IID()} | fields | {"rounds": 1})
-        return fl.sweep(e, {"local.batch": [512]}, seeds=1, out=tmp_path, workers=1)
-
-    with monkeypatch.context() as patch:
-        patch.setattr(sweep_grid, "ready", partial(sweep_grid.ready, revision=7))
-        stored = sweep(then()).data
-    assert sweep(now()).data[["folder", "seconds"]].equals(stored[["folder", "seconds"]])
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", ["fedka", "fedd2s"])
-def test_a_stored_row_keeps_its_recipes_former_method(name, tmp_path, monkeypatch):
-    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), schedule=fl.Lockstep(clients=(1, 2)), rounds=1,
-                      evaluate=PFEDME["evaluate"])   # as revision 7 evaluated personalised models
-    sweep = partial(fl.sweep, e, {"method": [name]}, seeds=1, out=tmp_path, workers=1)
-    with monkeypatch.context() as patch:
-        patch.setattr(sweep_grid, "ready", partial(sweep_grid.ready, revision=7))
-        patch.setitem(BOOK, name, replace(BOOK[name], experiment=former_recipe(name)))
-        stored = sweep().data
-    assert sweep().data[["folder", "seconds"]].equals(stored[["folder", "seconds"]])

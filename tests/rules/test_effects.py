@@ -81,7 +81,7 @@ def stray_functions_are_reported():
             assert [name in each.text for each in warned(setting(**{slot: subclass(parent, **members)()}))] == [True]
     with pytest.warns(UserWarning, match="after"):
         assert subclass(fl.FedAvg, after=lambda self: None)() == fl.FedAvg()
-    assert warned(setting(schedule=fl.Lockstep(sampler=subclass(fl.BySize, draw=lambda *_: None)(m=2))))
+    assert warned(setting(schedule=fl.Synchronous(sampler=subclass(fl.BySize, draw=lambda *_: None)(m=2))))
     assert not warned(setting(method=subclass(fl.Method, before=lambda self, server: self.choose(server),
                                               choose=lambda self, server: None)()))
 
@@ -153,7 +153,7 @@ def test_what_the_user_writes_has_an_effect_or_a_warning(check):
     check()
 
 
-@pytest.mark.parametrize("parent", [fl.FedAvg, fl.FedPAQ, fl.FedRep, fl.Scaffold, fl.FedBN])
+@pytest.mark.parametrize("parent", [fl.FedAvg, fl.FedPAQ, fl.FedRep, fl.SCAFFOLD, fl.FedBN])
 def test_hooks_run_in_a_subclass_of_some_methods(parent):
     hooks_run(parent)
 
@@ -164,7 +164,7 @@ def test_hooks_run_in_a_subclass_of_every_method(parent):
     hooks_run(parent)
 
 
-@pytest.mark.parametrize("cls", [fl.Mean, fl.Proximal, fl.TopK, fl.Poisson, fl.Momentum])
+@pytest.mark.parametrize("cls", [fl.Mean, fl.Proximal, fl.TopK, fl.PoissonSampler, fl.ServerMomentum])
 def test_the_fields_of_some_parts_matter(cls):
     assert silent_fields(cls()) == {}
 

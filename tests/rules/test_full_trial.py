@@ -32,7 +32,7 @@ FIELDS = {"lr": (SGD, 0.05), "epochs": (SGD, 1), "steps": (SGD, 1), "batch": (SG
           "beta1": (ADAM, 0.5), "beta2": (ADAM, 0.5), "eps": (ADAM, 0.1), "keep": (ADAM, True)}
 OF_ADAM, MOMENTUM = {"beta1", "beta2", "eps", "keep"}, {"momentum", "keep_momentum"}
 REFUSED = {
-    fl.Scaffold: OF_ADAM | {"keep_momentum"},   # these three read this round's gradients from the update
+    fl.SCAFFOLD: OF_ADAM | {"keep_momentum"},   # these three read this round's gradients from the update
     fl.FedNova: OF_ADAM | {"keep_momentum"},
     fl.QFedAvg: OF_ADAM,
     fl.PFedMe: OF_ADAM | MOMENTUM,   # its outer step is an interpolation
@@ -58,7 +58,7 @@ def setting(cls=fl.FedAvg):
             torch.manual_seed(0)
             return e.changed(net=nn.Sequential(nn.Linear(4, 4), nn.BatchNorm1d(4), nn.Linear(4, 2)))
     if cls is fl.DomainAdversarial:   # client 0 is its target
-        return e.changed(schedule=fl.Lockstep(clients=(1,)))
+        return e.changed(schedule=fl.Synchronous(clients=(1,)))
     return e
 
 
@@ -124,7 +124,7 @@ def test_each_field_of_the_optimiser_has_an_effect_or_a_reason_to_be_refused(cls
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("classes", [[fl.FedAvg, fl.FedProx, fl.Moon, fl.FedLC],
+@pytest.mark.parametrize("classes", [[fl.FedAvg, fl.FedProx, fl.MOON, fl.FedLC],
                                      pytest.param(METHODS, marks=pytest.mark.release)], ids=["some", "all"])
 def test_every_method_gets_the_whole_grid_of_its_own_settings(classes, tmp_path):
     tune = {"local.lr": [0.1], "method.mu": [0.5, 1], "method.tau": [0.1, 0.2, 0.3]}

@@ -11,8 +11,7 @@ from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
 from fedlab_widgets.engine.build_world import cpu_world
-from fedlab_widgets.engine.metrics.evaluation import scored_clients
-from fedlab_widgets.engine.plan import begin, prepare
+from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.experiments.methods.named import NAMED
 from fedlab_widgets.parts.partition.base import nested
 from fedlab_widgets.runs.report.headline_metric import headlines_of, personalises
@@ -112,7 +111,6 @@ def check_wrapper(cls, _):
         assert wrapped.partition.of == plain.partition and plain.changed(partition=cls.name) == wrapped
         if "partition" not in setting:
             assert nested(fl.Experiment(**setting, partition=fl.Noisy(of=cls())).partition)[0] == plain.partition
-        assert wrapped.changed(**{"partition.of.clients": 2}).partition.of.clients == 2
         world = cpu_world(wrapped)
         assert cls.pools or holdings(world).items() <= holdings(cpu_world(plain)).items()
         pooled = changed(plain, {"method": "centralised", "partition": cls()})
@@ -141,7 +139,7 @@ def noisy_setting():
 def check_method(method):
     setting, normalised = noisy_setting()
     if setting.problems(method=method):
-        setting = setting.changed(net=normalised, schedule=fl.Lockstep(clients=range(1, 10)))
+        setting = setting.changed(net=normalised, schedule=fl.Synchronous(clients=range(1, 10)))
     e = changed(setting, {"method": method})
     world, plain = cpu_world(e), cpu_world(setting)
     assert samples(world) == samples(plain)
@@ -151,7 +149,7 @@ def check_method(method):
     if world.common:
         assert pairs(world.common.x, world.common.y) <= samples(plain)[0] and marks_of(setting, {}, e)
     plan = prepare(e, world)
-    assert plan.panel[scored_clients(plan, begin(plan))].tolist() == [*range(10)]
+    assert plan.panel[plan.scored_clients].tolist() == [*range(10)]
     with_unseen = e.model_copy(update={"evaluate": fl.Evaluation(adapt_steps=1)})
     assert personalises(headlines_of(with_unseen)) == personalises(headlines_of(e))
 

@@ -35,7 +35,7 @@ def gain(e, method, setting, metric="accuracy"):
 
 
 def private(epsilon):
-    return {"privatise": fl.Gaussian(epsilon=epsilon), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
+    return {"privatise": fl.CentralDP(epsilon=epsilon), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
 
 
 def federation_beats_training_alone(e):
@@ -61,7 +61,7 @@ def more_epochs_drift_under_skew(e):
 
 
 def scaffold_corrects_drift(e):
-    assert gain(e, fl.Scaffold(), SHARDS) > VISIBLE and gain(e, fl.Scaffold(), DIRICHLET) > -1
+    assert gain(e, fl.SCAFFOLD(), SHARDS) > VISIBLE and gain(e, fl.SCAFFOLD(), DIRICHLET) > -1
 
 
 def server_momentum_helps(e):

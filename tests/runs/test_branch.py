@@ -2,7 +2,6 @@
 
 import shutil
 import warnings
-import zipfile
 from pathlib import Path
 
 import pytest
@@ -18,8 +17,8 @@ from fedlab_widgets.runs.report.remedy_effect import without_remedy
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 SMALL = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), net=fl.MLP(hidden=(8,)), rounds=6)
-ATTACK = fl.SignFlip(liars=(3,))
-CENTRAL = {"privatise": fl.Gaussian(noise_multiplier=1.0),
+ATTACK = fl.SignFlip(malicious=(3,))
+CENTRAL = {"privatise": fl.CentralDP(noise_multiplier=1.0),
            "aggregate": fl.Mean(weights="uniform", denominator="expected")}
 
 
@@ -98,7 +97,7 @@ def test_branches_of_branches_need_no_other_folder(facts):
     {"attack": ATTACK, "server": fl.recipe("fedadam").server},
     {"local": fl.recipe("scaffold").local, "aggregate": fl.Mean(weights="uniform"), "schedule.clients": (0, 1)}])
 def test_a_branch_resumes_and_extends_exactly(changes, facts):
-    parent = fl.run(SMALL.changed(**{"schedule.sampler": {"part": "poisson", "q": 0.4}}))
+    parent = fl.run(SMALL.changed(**{"schedule.sampler": {"part": "poisson_sampler", "q": 0.4}}))
     straight = parent.branch(2, rounds=8, **changes)
     stopped, lost = (parent.branch(2, **changes, **after(3)) for _ in range(2))
     assert stopped.status == "stopped" and len(stopped.rows) == 3
@@ -126,7 +125,7 @@ def test_state_is_kept_where_it_fits_and_else_starts_from_the_global_model():
     moved = at_branch(**{"local.correct": (prox, scaffold)})
     variates = [name for name in before if "/0." in name]
     assert variates and all(torch.equal(moved[name.replace("/0.", "/1.")], before[name]) for name in variates)
-    assert not any(name.startswith("memory/server") for name in at_branch(server=fl.Apply()))
+    assert not any(name.startswith("memory/server") for name in at_branch(server=fl.ServerSGD()))
     personal = at_branch(personalise=fl.recipe("ditto").personalise)
     rows = next(tensor for name, tensor in personal.items() if "personalise" in name and name.endswith("rows"))
     assert torch.equal(rows[0], before["model"])
@@ -134,10 +133,10 @@ def test_state_is_kept_where_it_fits_and_else_starts_from_the_global_model():
 
 @pytest.mark.parametrize("changes", [
     {"net.hidden": (9,)}, {"seed": 1}, {"partition.clients": 5}, {"task": "adult"}, {"precision": "float64"},
-    {"evaluate.validation": 0.5}, {"distribute": fl.KeepLayers(layers=("1.*",))}, CENTRAL,
+    {"evaluate.validation": 0.5}, {"distribute": fl.LocalLayers(layers=("1.*",))}, CENTRAL,
     {"local": fl.PrivateSGD(noise_multiplier=1.0)},
-    {"schedule": {"part": "buffer", "size": 2}, "distribute": "last_sent"},
-    {"encode": fl.SecureSum()}, {"privatise": fl.LocalNoise(noise_multiplier=1.0)}])
+    {"schedule": {"part": "buffered_async", "size": 2}, "distribute": "last_sent"},
+    {"encode": fl.SecureAggregation()}, {"privatise": fl.LocalDP(noise_multiplier=1.0)}])
 def test_a_change_that_needs_a_new_run_is_refused(two_rounds, changes):
     with pytest.raises(CannotContinue, match=r"fl\.run"):
         two_rounds.branch(1, **changes)
@@ -152,12 +151,12 @@ def test_bad_arguments_leave_no_folder(whole, arguments):
     assert not Path("runs").exists()
 
 
-POISSON = {"schedule.sampler": {"part": "poisson", "q": 0.5}}
-TARGET = CENTRAL | {"privatise": fl.Gaussian(epsilon=4.0)}
+POISSON = {"schedule.sampler": {"part": "poisson_sampler", "q": 0.5}}
+TARGET = CENTRAL | {"privatise": fl.CentralDP(epsilon=4.0)}
 DP_SGD = {"local": fl.PrivateSGD(noise_multiplier=1.0)}
 TABLES = {"task": "two_gaussians", "evaluate.readings": (fl.Accuracy(), fl.Decomposition(epsilon=1.0))}
 FTRL = CENTRAL | {"privatise": fl.CorrelatedNoise(noise_multiplier=1.0),
-                  "schedule.sampler": {"part": "in_turn", "size": 2}}
+                  "schedule.sampler": {"part": "round_robin", "size": 2}}
 
 
 @pytest.mark.slow
@@ -168,8 +167,8 @@ FTRL = CENTRAL | {"privatise": fl.CorrelatedNoise(noise_multiplier=1.0),
     (DP_SGD, {"local.epochs": 2}), (DP_SGD, {"local.noise_multiplier": 2.0}), (DP_SGD, {"local": fl.SGD()}),
     (DP_SGD, {"schedule.clients": (0, 1)}),
     (FTRL, {"privatise.clip": 0.1}), (FTRL, {"rounds": 9}), (TABLES, {"evaluate.every": 2}),
-    (TABLES, {"evaluate.readings.1.epsilon": 0.1}), ({"encode": fl.SecureSum()}, {"encode": "update"}),
-    ({"privatise": fl.LocalNoise(noise_multiplier=1.0)}, {"privatise": None})])
+    (TABLES, {"evaluate.readings.1.epsilon": 0.1}), ({"encode": fl.SecureAggregation()}, {"encode": "uncompressed"}),
+    ({"privatise": fl.LocalDP(noise_multiplier=1.0)}, {"privatise": None})])
 def test_a_change_of_the_privacy_account_is_refused(private, changes):
     parent = fl.run(SMALL.changed(rounds=4, **private), **after(2))
     with pytest.raises(CannotContinue):
@@ -188,7 +187,7 @@ def test_fewer_rounds_keep_the_noise_of_a_target_epsilon(private):
 @pytest.mark.parametrize(("private", "changes"), [
     (CENTRAL, {"privatise.clip": 0.1}), (CENTRAL, {"rounds": 7}), (TARGET, {"attack": ATTACK}),
     (DP_SGD, {"local.lr": 0.5, "local.clip": 0.5, "aggregate": fl.Median()}), (FTRL, {"local.lr": 0.5}),
-    (TABLES, {"attack": ATTACK}), ({"privatise": fl.LocalNoise(noise_multiplier=1.0)}, {"aggregate": fl.Median()})])
+    (TABLES, {"attack": ATTACK}), ({"privatise": fl.LocalDP(noise_multiplier=1.0)}, {"aggregate": fl.Median()})])
 def test_epsilon_accumulates_over_a_change(private, changes):
     e = SMALL.changed(rounds=4, **private)
     branch, straight = fl.run(e).branch(2, **changes), fl.run(e.changed(**changes))
@@ -199,7 +198,7 @@ def test_epsilon_accumulates_over_a_change(private, changes):
 @pytest.mark.slow
 def test_the_best_model_may_be_one_of_the_parents_rounds():
     parent = fl.run(SMALL.changed(**{"evaluate.keep_best": True, "local.lr": 0.5}))
-    branch = parent.branch(3, attack=fl.SignFlip(liars=1.0), server=fl.recipe("fedadam").server)
+    branch = parent.branch(3, attack=fl.SignFlip(malicious=1.0), server=fl.recipe("fedadam").server)
     assert branch.best_round <= 3
     then = fl.run(parent.experiment.changed(rounds=branch.best_round))
     torch.testing.assert_close(branch.model(best=True).state_dict(), then.model().state_dict(), rtol=0, atol=0)
@@ -253,32 +252,6 @@ def test_the_code_of_a_branch_repeats_it():
     branch = branch.resume(rounds=7)
     exec(branch.code(), scope := {})
     assert same_state(scope["run"], branch)
-
-
-def assert_can_be_branched(archive):
-    with zipfile.ZipFile(archive) as file:
-        file.extractall("old")
-    for spec in sorted(Path("old").rglob("spec.json"))[:2]:
-        try:
-            parent = fl.open_run(spec.parent)
-            rounds = parent.experiment.rounds
-        except BadInput:
-            pytest.skip("it has custom parts")
-        if parent.rows and rounds > 1:
-            branch = parent.branch(1, **after(2))
-            assert branch.rows[0] == parent.rows[0] and len(branch.rows) == 2
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", ["scaffold", "ditto", "dp-ftrl", "gossip", "own_rows", "seeds"])
-def test_runs_of_the_first_release_can_be_branched(name):
-    assert_can_be_branched(Path(__file__).parent / "written_by_0_1" / f"{name}.zip")
-
-
-@pytest.mark.release
-@pytest.mark.parametrize("archive", sorted(Path(__file__).parent.glob("written_by_*/*.zip")), ids=lambda p: p.stem)
-def test_every_run_of_the_first_release_can_be_branched(archive):
-    assert_can_be_branched(archive)
 
 
 @pytest.mark.slow

@@ -35,7 +35,7 @@ NOT_HERE = {("pid-steered", "fairness.0.unique"),   # steered against, and in th
 
 def clauses(e):
     """What the methods text says of the parts; where everything stays at home, nothing of what is sent."""
-    e, silent = e.as_it_works(), ("encode", "aggregate", "server") if e.distribute == fl.KeepLayers() else ()
+    e, silent = e.as_it_works(), ("encode", "aggregate", "server") if e.distribute == fl.LocalLayers() else ()
     found = [getattr(e, name) for name in PARTS if name not in silent]
     return [p.phrase() for part in found if part is not None for p in (part if isinstance(part, tuple) else (part,))]
 

@@ -8,7 +8,7 @@ from sklearn.metrics import f1_score
 from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.revisions import Change
+from fedlab_widgets.stored.revisions import Change
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
@@ -65,7 +65,7 @@ def test_early_stopping_reports_the_selected_model(tmp_path):
     assert np.array_equal(run.counts(), selected) and np.array_equal(run.predictions().counts, selected)
 
     earlier = fl.open_run(run.path)
-    earlier.events[0].settings["revision"] = Change.TABLES_OF_SELECTED_MODEL.previous_revision
+    earlier.events[0].settings["revision"] = Change.TABLES_OF_SELECTED_MODEL.revision - 1
     assert earlier.clients.accuracy.tolist() == pytest.approx(accuracies(run, VALIDATION))
     assert np.array_equal(earlier.counts(), last) and not np.array_equal(last, selected)
 
@@ -79,7 +79,7 @@ def test_many_clients_with_many_classes_keep_their_names_and_accuracies(as_datas
         task = fl.from_datasets(TensorDataset(torch.tensor(x), torch.tensor(y)), client=names)
     else:
         task = fl.from_arrays(x, y, client=names)
-    schedule = fl.Lockstep(sampler=fl.Fixed(m=20))
+    schedule = fl.Synchronous(sampler=fl.UniformSampler(m=20))
     run = fl.run(fl.Experiment(task=task, schedule=schedule, personalise=fl.FineTune(), rounds=1), tmp_path / "run")
     table = fl.open_run(run.path).clients
     assert run.counts() is None and "ward" not in run.experiment.to_json()

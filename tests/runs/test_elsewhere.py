@@ -12,13 +12,13 @@ from safetensors.torch import load_file, save_file
 
 import fedlab_widgets as fl
 from fedlab_widgets import cli
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.events import Started, Warned
 from fedlab_widgets.runs import session
 from fedlab_widgets.runs.store import replay
 from fedlab_widgets.runs.store.placement import last_settings, moved, resized
+from tests.small_recipes import small_recipe
 
-SPARSE = former_recipe("scaffold").changed(task=fl.Digits(), partition=fl.IID(clients=16), net=fl.MLP(hidden=(8,)),
+SPARSE = small_recipe("scaffold").changed(task=fl.Digits(), partition=fl.IID(clients=16), net=fl.MLP(hidden=(8,)),
                                            encode=fl.TopK(fraction=0.1), rounds=3, **{"evaluate.readings": []})
 
 

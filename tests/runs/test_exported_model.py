@@ -106,10 +106,10 @@ COMBINATIONS = {
     "a model that calls len": {"net": lambda: Counting(4, 2), "fairness": fl.FairThresholds()},
     "local thresholds": {"fairness": fl.FairThresholds(scope="local")},
     "thresholds on local layers": {"fairness": fl.FairThresholds(scope="both"), "precision": "float64",
-                                   "distribute": fl.KeepLayers(layers=("*.bias",))},
+                                   "distribute": fl.LocalLayers(layers=("*.bias",))},
     "thresholds on one logit": {"net": Squeezing, "fairness": fl.FairThresholds()},
     "fine-tuning with dropout": {"net": Squeezing, "personalise": fl.FineTune()},
-    "local batch norm": {"net": Squeezing, "distribute": fl.KeepLayers(layers=("@norm",))},
+    "local batch norm": {"net": Squeezing, "distribute": fl.LocalLayers(layers=("@norm",))},
     "own module on points": {"task": fl.Points(), "partition": fl.IID(clients=2), "net": lambda: nn.Linear(2, 2)},
 }
 

@@ -1,8 +1,6 @@
 """What the stage draws is what the run did: clients, roles, bytes, links, noise and rejections."""
 
-import zipfile
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 import torch
@@ -40,7 +38,7 @@ def gossip(topology, **more):
 CASES = {
     "dropouts": {"schedule.dropout": 0.4},
     "sparse": {"encode": "nonzero"},
-    "secure": {"encode": "secure_sum", "schedule.dropout": 0.2},
+    "secure": {"encode": "secure_aggregation", "schedule.dropout": 0.2},
     "roles": {"partition.clients": 300, "schedule.clients": tuple(range(1, 300, 2)), "attack": "sign_flip"},
     "relabelled": {"partition": "permuted_labels"},
     "distorted": {"partition": "distorted"},
@@ -135,11 +133,11 @@ def test_unknown_rejections_are_not_guessed(changes):
 
 
 @pytest.mark.parametrize("changes,noise", [
-    ({"privatise": "gaussian", "aggregate": PRIVATE}, {"server"}),
-    ({"privatise": fl.Gaussian(noise_multiplier=0), "aggregate": PRIVATE}, set()),
-    ({"privatise": "local_noise"}, {"clients"}),
-    ({"privatise": "discrete_gaussian", "encode": "secure_sum", "aggregate": PRIVATE}, {"clients"}),
-    ({"local": fl.PrivateSGD(noise_multiplier=1.0)}, {"clients"}), ({"encode": "secure_sum"}, set())])
+    ({"privatise": "central_dp", "aggregate": PRIVATE}, {"server"}),
+    ({"privatise": fl.CentralDP(noise_multiplier=0), "aggregate": PRIVATE}, set()),
+    ({"privatise": "local_dp"}, {"clients"}),
+    ({"privatise": "distributed_dp", "encode": "secure_aggregation", "aggregate": PRIVATE}, {"clients"}),
+    ({"local": fl.PrivateSGD(noise_multiplier=1.0)}, {"clients"}), ({"encode": "secure_aggregation"}, set())])
 def test_who_adds_noise(changes, noise):
     federation = Preview.federation(BASE.changed(**changes))
     assert (federation.noise, federation.masked) == (noise, "encode" in changes)
@@ -153,32 +151,19 @@ def test_a_method_with_a_private_optimiser(noise, who):
 
 @pytest.mark.parametrize("changes", [{}, gossip("ring"), CASES["tree"]])
 def test_a_preview_ignores_stale_ids(changes):
-    e = BASE.changed(attack=fl.SignFlip(liars=(1, 5, 20)), **changes, **{"schedule.clients": (0, 1, 2, 20)})
+    e = BASE.changed(attack=fl.SignFlip(malicious=(1, 5, 20)), **changes, **{"schedule.clients": (0, 1, 2, 20)})
     assert (Preview.federation(e).malicious, Preview.federation(e).excluded) == ({1}, {3, 4, 5, 6, 7})
-    assert len(Preview.federation(e.changed(**{"schedule.clients": (20,), "attack.liars": 0.5})).excluded) == 8
+    assert len(Preview.federation(e.changed(**{"schedule.clients": (20,), "attack.malicious": 0.5})).excluded) == 8
 
 
 def test_roles_change_after_a_branch(tmp_path):
     run = fl.run(BASE.changed(rounds=3, **{"evaluate.clients": 8}), out=tmp_path / "a")
-    run = run.branch(1, attack=fl.SignFlip(liars=(2,), scale=10), out=tmp_path / "b")
+    run = run.branch(1, attack=fl.SignFlip(malicious=(2,), scale=10), out=tmp_path / "b")
     run = run.branch(2, attack=None, out=tmp_path / "c", **{"schedule.clients": tuple(range(7))})
     for events in (run.events, once(run.events), without_record(run.events), without_record(once(run.events))):
         history = heard(run.experiment, events)
         assert [([*f.malicious], [*f.excluded]) for f, _ in map(history.at, range(4))] == [
             ([], []), ([], []), ([2], []), ([], [7])]
-
-
-@pytest.mark.parametrize("name,form", [("fedavg", "star"), ("gossip", "peers"), ("top_k", "star")])
-@pytest.mark.filterwarnings("ignore:version 0.1.0 of FedLab Widgets began this run")
-def test_a_resumed_run_of_the_first_release(name, form, tmp_path):
-    with zipfile.ZipFile(Path(__file__).parent / "written_by_0_1" / f"{name}.zip") as archive:
-        archive.extractall(tmp_path)
-    run = fl.open_run(next(tmp_path.rglob("spec.json")).parent)
-    run = run.resume(rounds=run.experiment.rounds + 1)
-    for events in (run.events, once(run.events)):
-        history = heard(run.experiment, events)
-        (federation, first), (_, last) = history.at(1), history.at(run.experiment.rounds)
-        assert (federation.form, first.exact, last.exact, bool(first.edges)) == (form, False, True, form == "peers")
 
 
 @pytest.mark.parametrize("bad", ["<b>", [8, "<b>"], [10**12, 1], None, [3, 1]])

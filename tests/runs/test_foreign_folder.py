@@ -106,7 +106,7 @@ def put(value, path, new):
 def grouped():
     x = np.random.default_rng(0).normal(size=(80, 2))
     task = fl.from_arrays(x, x[:, 0] > 0, group=x[:, 1] > 0, client=np.array(["a", "b"] * 40), name="mine")
-    return fl.Experiment(task=task, net=fl.Logistic(), rounds=1, distribute=fl.KeepLayers(layers=("*.bias",)))
+    return fl.Experiment(task=task, net=fl.Logistic(), rounds=1, distribute=fl.LocalLayers(layers=("*.bias",)))
 
 
 def test_no_text_of_a_spec_becomes_code(grouped):

@@ -15,7 +15,7 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.core import client_table
+from fedlab_widgets.core import client_table, events
 from fedlab_widgets.runs.run import resume
 from fedlab_widgets.runs.store import run_folder, run_writer
 
@@ -205,7 +205,7 @@ def test_out_of_memory_with_all_clients_goes_on_with_fewer(python, tmp_path):
     status, rounds, _ = python(OUT_OF_MEMORY, tmp_path / "run", 130).strip().split("|")
     assert (status, rounds) == ("finished", "9")
     run = fl.open_run(tmp_path / "run")
-    said = [event.text for event in run.events if isinstance(event, fl.events.Warned)]
+    said = [event.text for event in run.events if isinstance(event, events.Warned)]
     assert said[0] == "out of memory with 80 clients per chunk: retrying the round with 40"
     whole = fl.run(run.experiment, out=tmp_path / "whole", executor=fl.Stacked(chunk=80), progress=False)
     for a, b in zip(run.model().parameters(), whole.model().parameters(), strict=True):

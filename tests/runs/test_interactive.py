@@ -53,7 +53,7 @@ def test_a_stopped_run_has_a_checkpoint_and_resumes(way, six_rounds, whole, tmp_
 
 
 def test_secure_aggregation_hides_updates_from_callbacks(some, tmp_path, refused):
-    e = some(encode=fl.SecureSum(), aggregate=fl.Mean(weights="uniform"))
+    e = some(encode=fl.SecureAggregation(), aggregate=fl.Mean(weights="uniform"))
     refused(lambda: next(fl.steps(e, tmp_path / "run")).updates, "secure aggregation")
 
 
@@ -93,7 +93,7 @@ def test_target_metric(six_rounds, whole, tmp_path, refused):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("changes", [FUNCTIONS, {"local.schedule": "exponential", "server": fl.Momentum()}])
+@pytest.mark.parametrize("changes", [FUNCTIONS, {"local.schedule": "exponential", "server": fl.ServerMomentum()}])
 def test_an_extended_run_equals_one_that_was_planned_longer(changes, tmp_path, same_bits):
     e = experiment("batch norm and dropout").changed(**changes)
     run = fl.run(e, tmp_path / "short")
@@ -106,7 +106,7 @@ def test_an_extended_run_equals_one_that_was_planned_longer(changes, tmp_path, s
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_epsilon_keeps_accumulating_at_the_same_noise(some, tmp_path, same_bits):
-    e = some(privatise=fl.Gaussian(noise_multiplier=2, secret_noise=False), schedule=fl.Lockstep(),
+    e = some(privatise=fl.CentralDP(noise_multiplier=2, secret_noise=False), schedule=fl.Synchronous(),
              aggregate=fl.Mean(weights="uniform", denominator="expected"))
     run = fl.run(e, tmp_path / "short").resume(rounds=4)
     direct = fl.run(run.experiment, tmp_path / "long")

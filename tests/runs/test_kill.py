@@ -10,18 +10,19 @@ import pytest
 from safetensors.torch import load_file
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.events import Evaluated, RoundEnded
+from tests.small_recipes import small_recipe
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not hasattr(signal, "SIGKILL"), reason="Windows has no kill -9")]
 
 SCAFFOLD = fl.recipe("scaffold").changed(**{
     "task": "digits", "partition": {"part": "dirichlet", "clients": 12, "alpha": 0.5}, "net.hidden": (16,),
-    "rounds": 20, "encode": {"part": "top_k", "fraction": 0.1}, "schedule.sampler": {"part": "fixed", "m": 5}})
+    "rounds": 20, "encode": {"part": "top_k", "fraction": 0.1},
+    "schedule.sampler": {"part": "uniform_sampler", "m": 5}})
 RECIPES = {
     "scaffold+top_k": SCAFFOLD,
     "fedadam": fl.recipe("fedadam").changed(**{"net.hidden": (8,), "rounds": 12, "local.steps": 5}),
-    "dp-fedavg": former_recipe("dp-fedavg").changed(**{"privatise.noise_multiplier": 1.0, "net.hidden": (8,),
+    "dp-fedavg": small_recipe("dp-fedavg").changed(**{"privatise.noise_multiplier": 1.0, "net.hidden": (8,),
                                                    "rounds": 12}),
     "local-only": fl.recipe("local-only").changed(**{
         "task": "digits", "partition": {"part": "iid", "clients": 10}, "net.hidden": (16,), "rounds": 40}),
@@ -69,12 +70,12 @@ def record(folder, event, old=run_folder.RunFolder.record, calls=[0]):
 run_folder.RunFolder.record = record
 """,
     "client rows half written": DIE + """
-from fedlab_widgets.core.types import Table
-def scatter(table, ids, rows, old=Table.scatter, calls=[0]):
+from fedlab_widgets.core.types import ClientTable
+def scatter(table, ids, rows, old=ClientTable.scatter, calls=[0]):
     calls[0] += 1
     old(table, ids, rows)
     if calls[0] == {n}: die()
-Table.scatter = scatter
+ClientTable.scatter = scatter
 """,
 }
 

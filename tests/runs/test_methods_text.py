@@ -8,9 +8,9 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.spec.part import Part
 from fedlab_widgets.runs.report.predictions import group_counts, last_of_groups
+from tests.small_recipes import small_recipe
 
 pytestmark = pytest.mark.slow
 
@@ -29,7 +29,7 @@ def run(request, tmp_path_factory, shortened):
     """Recipes of every kind for two rounds; test_every_recipe.py holds every recipe to the words of its parts."""
     e = shortened(request.param)
     if request.param in ("fedprox", "scaffold", "fedadam"):   # the tests below expect Adult
-        e = former_recipe(request.param).changed(rounds=2)
+        e = small_recipe(request.param).changed(rounds=2)
     return fl.run(e, out=tmp_path_factory.mktemp(request.param) / "run", progress=False)
 
 
@@ -73,7 +73,7 @@ def test_the_gap_is_of_the_counts(run):
 
 
 def test_privacy_is_told_with_its_assumptions(tmp_path):
-    e = former_recipe("dp-fedavg").changed(rounds=3, **{"privatise.noise_multiplier": 1.0})
+    e = small_recipe("dp-fedavg").changed(rounds=3, **{"privatise.noise_multiplier": 1.0})
     run = fl.run(e, out=tmp_path / "run", progress=False)
     text = run.methods_text()
     assert f"ε = {run.history.epsilon.iloc[-1]:.3g}, δ = 1e-05" in text
@@ -93,7 +93,7 @@ def test_seeds_are_a_mean_and_a_deviation(tmp_path):
 
 def test_a_lie_and_a_stop_are_told(tmp_path, stopped):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), net=fl.Logistic(), rounds=6,
-                      attack=fl.SignFlip(liars=(1, 4, 7), scale=2))
+                      attack=fl.SignFlip(malicious=(1, 4, 7), scale=2))
     text = fl.open_run(stopped(e, tmp_path / "half", 3)).methods_text()
     assert f"Of the 10 clients, 3 were malicious: they {e.attack.phrase()}." in text
     assert "3 rounds of the planned 6 (the run was stopped)" in text
@@ -101,11 +101,11 @@ def test_a_lie_and_a_stop_are_told(tmp_path, stopped):
 
 def test_who_is_left_out_and_a_single_liar_are_told(tmp_path):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), net=fl.Logistic(), rounds=1,
-                      attack=fl.SignFlip(liars=(4,))).changed(**{"schedule.clients": tuple(range(9))})
+                      attack=fl.SignFlip(malicious=(4,))).changed(**{"schedule.clients": tuple(range(9))})
     text = fl.run(e, out=tmp_path / "all", progress=False).methods_text()
     assert "Of the 10 clients, 9 participated, all of them in every round. Clients started from" in text
     assert f"Of the 10 clients, 1 was malicious: it {e.attack.phrase()}." in text
-    e = e.changed(attack=None, **{"schedule.sampler": fl.Fixed(m=3)})
+    e = e.changed(attack=None, **{"schedule.sampler": fl.UniformSampler(m=3)})
     text = fl.run(e, out=tmp_path / "some", progress=False).methods_text()
     assert ("Of the 10 clients, 9 were eligible, and of these in each round 3 clients, sampled without replacement, "
             "participated. Clients started from") in text

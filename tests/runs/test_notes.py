@@ -11,10 +11,10 @@ SETTING = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(cl
 BOUNDED = fl.Mean(weights="uniform", denominator="expected")
 PRIVATE = [
     {"local": fl.PrivateSGD(epsilon=3, steps=1)},
-    {"privatise": fl.Gaussian(), "aggregate": BOUNDED},
+    {"privatise": fl.CentralDP(), "aggregate": BOUNDED},
     {"privatise": fl.AdaptiveClip(), "aggregate": BOUNDED},
-    {"privatise": fl.LocalNoise()},
-    {"encode": fl.SecureSum()},
+    {"privatise": fl.LocalDP()},
+    {"encode": fl.SecureAggregation()},
 ]
 
 

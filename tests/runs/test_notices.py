@@ -18,9 +18,9 @@ SETTING = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.
 @pytest.mark.parametrize(
     "changes, is_about_privacy",
     [
-        ({"attack": fl.SignFlip(liars=0.04)}, False),
+        ({"attack": fl.SignFlip(malicious=0.04)}, False),
         ({"partition": fl.Drift()}, False),
-        ({"privatise": fl.Gaussian(delta=0.2)}, True),
+        ({"privatise": fl.CentralDP(delta=0.2)}, True),
         ({"local": fl.SGD().private(delta=0.2)}, True),
     ],
 )
@@ -54,7 +54,7 @@ def test_every_report_repeats_a_warning_once(tmp_path, changes, is_about_privacy
         ({"method": fl.FedAdam()}, {}, []),
         ({"method": fl.FedPAQ()}, {}, []),
         ({"encode": fl.FedPAQ().parts["encode"]}, {}, ["encode"]),
-        ({"privatise": fl.Gaussian()}, {}, []),
+        ({"privatise": fl.CentralDP()}, {}, []),
     ],
 )
 def test_a_new_method_names_the_choices_that_it_removes(start, changes, removed):
@@ -112,7 +112,9 @@ def test_a_hook_cannot_assign_a_weight_that_would_have_no_effect(tmp_path):
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_sweeps_text_gives_warnings_and_facts_only_for_the_runs_that_have_them(tmp_path):
     e = SETTING.changed(partition=fl.Dirichlet(), local=fl.SGD().private(delta=0.2))
-    found = fl.sweep(e, {"attack": [None, fl.SignFlip(liars=0.04)]}, seeds=2, out=tmp_path, progress=False, workers=1)
+    found = fl.sweep(
+        e, {"attack": [None, fl.SignFlip(malicious=0.04)]}, seeds=2, out=tmp_path, progress=False, workers=1
+    )
     paragraph, table, *_ = found.methods_text().split("\n\n")
     of_all, of_attack = (fl.open_run(found.path / found.data.folder.iloc[i]).warnings for i in (0, 2))
     (own,) = {*of_attack} - {*of_all}
@@ -144,7 +146,7 @@ def test_reports_of_a_nearly_constant_model_name_its_samples_and_the_real_cause(
 
     plain = trained("plain")
     assert f"{plain.groups.samples.sum():,} validation samples" in plain._repr_html_()
-    assert "constant" in trained("backdoor", attack=fl.Backdoor(liars=0))._repr_html_()
+    assert "constant" in trained("backdoor", attack=fl.Backdoor(malicious=0))._repr_html_()
     private = trained("private", fairness=fl.FairThresholds(), local=fl.SGD().private(epsilon=50))
     assert any("one class" in warning for warning in private.warnings)
     light, heavy = trained("light", 2.0), trained("heavy", 3.0)

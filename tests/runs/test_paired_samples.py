@@ -136,7 +136,7 @@ def test_a_changed_kind_of_disparity_and_a_working_backdoor_are_findings(tmp_pat
     (finding,) = fl.difference(mixed, apart).findings
     assert finding.index("unique") < finding.index("redundant")
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), rounds=15)
-    plain, attacked = trained(e, tmp_path), trained(e, tmp_path, attack=fl.Backdoor(liars=(0, 1, 2)))
+    plain, attacked = trained(e, tmp_path), trained(e, tmp_path, attack=fl.Backdoor(malicious=(0, 1, 2)))
     assert attacked.reported["attack_success"] > 0.5
     assert [len(fl.difference(*pair).findings) for pair in ((plain, attacked), (attacked, plain))] == [1, 0]
 
@@ -159,7 +159,7 @@ def test_what_a_model_of_a_rare_outcome_predicts_decides_about_its_gaps_and_a_ba
     assert ["parity_gap" in fl.difference(good, run).withheld for run in (erratic, timid)] == [False, True]
 
     for liars in (0, 0.25):
-        attacked = trained(timid.experiment, tmp_path, attack=fl.Backdoor(liars=liars, target=0))
+        attacked = trained(timid.experiment, tmp_path, attack=fl.Backdoor(malicious=liars, target=0))
         assert attacked.reported["attack_success"] > 0.5 and not fl.difference(timid, attacked).findings
 
 

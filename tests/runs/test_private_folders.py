@@ -188,7 +188,7 @@ RESUME = "run.resume(progress=False).status"
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "changes", [{}, {"method": "ditto"}, {"method": "centralised"}, {"net": fl.Lora(of=fl.MLP(), freeze_a=True)}]
+    "changes", [{}, {"method": "ditto"}, {"method": "centralised"}, {"net": fl.LoRA(of=fl.MLP(), freeze_a=True)}]
 )
 def test_another_process_predicts_and_exports_without_the_arrays(changes, warm_python):
     run = fl.run(experiment().changed(**changes))

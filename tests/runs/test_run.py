@@ -92,8 +92,8 @@ def test_predict_for_no_rows_and_before_a_snapshot(whole, half):
 
 @pytest.mark.slow
 def test_clients_add_up_with_the_data(tmp_path):
-    experiment = fl.Experiment(rounds=2, net=fl.Logistic(), schedule=fl.Lockstep(sampler=fl.Fixed(m=4)),
-                               attack=fl.LabelFlip(liars=(2, 5)))
+    experiment = fl.Experiment(rounds=2, net=fl.Logistic(), schedule=fl.Synchronous(sampler=fl.UniformSampler(m=4)),
+                               attack=fl.LabelFlip(malicious=(2, 5)))
     run = fl.run(experiment, out=tmp_path / "run", progress=False)
     table, data = run.clients, world_of(run.experiment, pick_device("cpu")).data
     assert table.index.tolist() == list(range(10))

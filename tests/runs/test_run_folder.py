@@ -166,13 +166,13 @@ def test_a_tampered_record_is_a_mismatch_and_nothing_is_overwritten(half, event,
 def test_newer_versions_are_refused(half):
     spec = half / "spec.json"
     kept = spec.read_text("utf-8")
-    spec.write_text(kept.replace('"schema": 1', '"schema": 2'), "utf-8")
-    with pytest.raises(fl.BadInput, match=r"spec\.json: schema = 2, but this version .* reads schemas 1 to 1"):
+    spec.write_text(kept.replace('"schema": 2', '"schema": 3'), "utf-8")
+    with pytest.raises(fl.BadInput, match=r"spec\.json: schema = 3, but this version .* reads schemas 1 to 2"):
         resume(half)
     spec.write_text(kept, "utf-8")
     tensors = load_file(half / "snapshot.safetensors")
-    save_file(tensors, half / "snapshot.safetensors", {"schema": "2"})
-    with pytest.raises(fl.BadInput, match="written by a newer FedLab Widgets .version 2"):
+    save_file(tensors, half / "snapshot.safetensors", {"schema": "3"})
+    with pytest.raises(fl.BadInput, match="written by a newer FedLab Widgets .version 3"):
         resume(half)
 
 

@@ -35,7 +35,7 @@ def written(folder, name, by=None, **changes):
 
 @pytest.mark.slow
 def test_names_say_what_differs_and_nothing_else():
-    liars = {"attack": fl.SignFlip(liars=(1, 7))}
+    liars = {"attack": fl.SignFlip(malicious=(1, 7))}
     assert names([spec(**liars), spec(**liars, aggregate=fl.Median())]) == ["mean", "median"]
     assert names([spec(**liars), spec(**liars, aggregate=fl.Median()), spec()]) == [
         "mean, 2 malicious clients", "median, 2 malicious clients", "no attack"]
@@ -46,7 +46,7 @@ def test_names_say_what_differs_and_nothing_else():
 @pytest.mark.slow
 def test_a_run_is_named_by_what_was_chosen_and_not_by_what_that_forced():
     plain = fl.Experiment()
-    private = plain.changed(privatise=fl.Gaussian(epsilon=3.0), **{"partition.clients": 500},
+    private = plain.changed(privatise=fl.CentralDP(epsilon=3.0), **{"partition.clients": 500},
                             aggregate=fl.Mean(weights="uniform", denominator="expected"))
     assert run_names([plain, private]) == ["No privacy", "Central DP"]
     assert run_names([private, private.changed(**{"privatise.epsilon": 8})]) == ["ε 3", "ε 8"]
@@ -93,7 +93,8 @@ def test_short_names_of_all_scenarios_and_recipes_are_distinct_and_fit(language,
 def test_different_runs_have_different_names():
     every = [spec(**{"aggregate": rule, "attack": attack, "rounds": rounds, "seed": seed})
              for rule in (fl.Mean(), fl.Median(), fl.Krum()) for rounds in (10, 30) for seed in (0, 1)
-             for attack in (None, fl.SignFlip(liars=(1,)), fl.SignFlip(liars=(2,)), fl.LabelFlip(liars=0.2))]
+             for attack in (None, fl.SignFlip(malicious=(1,)), fl.SignFlip(malicious=(2,)),
+                            fl.LabelFlip(malicious=0.2))]
     found = names(every)
     assert len(set(found)) == len(every) == 48
     assert found[0] == "mean, no attack, 10 rounds, seed 0"

@@ -80,7 +80,7 @@ def test_a_few_runs_are_chips_with_distinct_names(train, tmp_path):
 
 
 def test_each_setting_that_varies_has_one_menu(train, tmp_path, many):
-    changes = [{}, {"aggregate": fl.Krum(f=0)}, {"attack": fl.SignFlip(liars=(0,)), "local.lr": 0.5}]
+    changes = [{}, {"aggregate": fl.Krum(f=0)}, {"attack": fl.SignFlip(malicious=(0,)), "local.lr": 0.5}]
     runs = [train(QUICK.changed(**each)) for each in changes]
     found = menus(fl.compare(runs).save_page(tmp_path / "a.html"))
     assert found.keys() == {"aggregate", "attack", "local.lr"}

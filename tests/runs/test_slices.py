@@ -59,7 +59,7 @@ def test_built_in_tables_are_in_their_original_units():
 
 
 @pytest.mark.parametrize("fields", [
-    {}, {"personalise": fl.FineTune()}, {"distribute": fl.KeepLayers()}, {"fairness": fl.FairThresholds()},
+    {}, {"personalise": fl.FineTune()}, {"distribute": fl.LocalLayers()}, {"fairness": fl.FairThresholds()},
     {"net": nn.Sequential(nn.Linear(14, 4), nn.BatchNorm1d(4), nn.Dropout(), nn.Linear(4, 2))},
     {"net": nn.Linear(14, 1)}], ids=["global", "personalised", "local", "thresholds", "module", "one logit"])
 def test_errors_equal_the_recorded_counts_of_each_client(run, fields):
@@ -106,7 +106,7 @@ def test_shared_samples_count_once_and_the_test_set_needs_one_model(run):
     assert shared.slices().samples.index.is_unique
     assert shared.slices(on="test").overall == pytest.approx(1 - shared.history.accuracy.iloc[-1])
     with pytest.raises(fl.BadInput, match="one model for all clients"):
-        run(task=fl.HeartDisease(), distribute=fl.KeepLayers()).slices(on="test")
+        run(task=fl.HeartDisease(), distribute=fl.LocalLayers()).slices(on="test")
     with pytest.raises(fl.BadInput, match="on = 'train'"):
         shared.slices(on="train")
 

@@ -63,7 +63,7 @@ def test_rewritten_state_is_right_and_its_file_is_bounded(monkeypatch, held):
 def test_rows_of_any_stride_reach_the_file(monkeypatch):
     monkeypatch.setattr(client_table, "HELD", 0)
     for rows in (torch.arange(3.0)[None].T, torch.ones(()).expand(3, 1), torch.arange(6.0).view(2, 3).T, torch.ones(3)):
-        table = client_table.Table(3, torch.zeros(rows.shape[1:]))
+        table = client_table.ClientTable(3, torch.zeros(rows.shape[1:]))
         table.scatter(torch.arange(3), rows)
         assert torch.equal(table.touched, rows)
 

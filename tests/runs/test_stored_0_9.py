@@ -7,12 +7,16 @@ import math
 import runpy
 import shutil
 import sys
+import warnings
 from pathlib import Path
 
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.user_code import user_objects
+from fedlab_widgets.stored.migration import migrated, migrated_path
+from fedlab_widgets.widgets.lab import open_labs
 from fedlab_widgets.widgets.state import session as lab_session
 from tests.marks import slow_except
 
@@ -31,7 +35,12 @@ WITHOUT_NOISE = ["central_centralised", "central_local_only"]  # the release sta
 
 @pytest.fixture(scope="module")
 def script():
-    return runpy.run_path(str(FOLDER / "write.py"))
+    before = fl.catalogue()
+    script = runpy.run_path(str(FOLDER / "write.py"))
+    script["own_parts"]()  # which registers their classes
+    yield script
+    _CATALOGUE.clear()
+    _CATALOGUE.update(before)
 
 
 @pytest.fixture(autouse=True)
@@ -59,8 +68,12 @@ def assert_holds(now, then, where="", tolerance=1e-9):
 
 
 def without_marks(table):
-    """A sweep's table without the column that words its caveats."""
-    return {column: values for column, values in table.items() if column != "marks"}
+    """A sweep's table with today's paths, and without the column that words its caveats."""
+    return {migrated_path(column): values for column, values in table.items() if column != "marks"}
+
+
+def with_todays_settings(records):
+    return {folder: record | {"settings": migrated(record["settings"])} for folder, record in records.items()}
 
 
 def event_files():
@@ -72,8 +85,8 @@ def test_a_run_keeps_its_settings_and_history(script, shown, name):
     now = script["record"](fl.open_run("stored"))
     if name in WITHOUT_NOISE:
         shown["history"].pop("epsilon", None)
-    assert now["settings"] == shown["settings"]
-    assert_holds(now, {key: shown[key] for key in now})
+    assert now["settings"] == migrated(shown.pop("settings"))
+    assert_holds(now, {key: shown[key] for key in now.keys() & shown})
 
 
 @pytest.mark.parametrize("name", slow_except(sorted({*RUNS} - {*WITHOUT_NOISE}), *QUICK))
@@ -97,11 +110,15 @@ def test_a_run_keeps_its_split(script, shown, name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["arrays_stopped", "table_stopped", "private_builtin_stopped"])
+@pytest.mark.parametrize(
+    "name", [name for name in RUNS if name.endswith("stopped") and ("builtin" in name or "private" not in name)]
+)
 def test_a_stopped_run_resumes_to_the_result_of_the_release(script, name):
     before = lines("stored")
     objects = {"task": script["table"]()} if "table" in name else {}
-    run = fl.open_run("stored").resume(progress=False, **objects)
+    with warnings.catch_warnings(record=True, action="always") as caught:
+        run = fl.open_run("stored").resume(progress=False, **objects)
+    assert not [each for each in caught if "code" in str(each.message)]  # the user's classes are the same
     shutil.unpack_archive(ARCHIVES[name.removesuffix("_stopped")], "finished")
     finished = json.loads(Path("finished/shown.json").read_text("utf-8"))
     assert run.status == "finished"
@@ -143,24 +160,34 @@ def test_a_personalised_run_gets_its_caveat_and_a_seeded_export_no_epsilon():
 @pytest.mark.parametrize("name", SWEEPS)
 def test_a_sweep_keeps_its_table_and_runs(script, shown):
     assert_holds(script["columns"](fl.open_sweep("stored").table()), without_marks(shown["table"]))
-    assert_holds(script["records"](), shown["runs"])
+    assert_holds(script["records"](), with_todays_settings(shown["runs"]))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["sweep_plain", "sweep_tuned"])
+@pytest.mark.parametrize("name", ["sweep_plain", "sweep_tuned", "sweep_renamed"])
 def test_the_same_call_reuses_a_sweep_without_training(script, shown, name):
     before = event_files()
     assert_holds(script["columns"](script["run_sweep"](name).table()), without_marks(shown["table"]))
     assert event_files() == before
 
 
-@pytest.fixture
-def lab(script, shown, name, tmp_path, monkeypatch):
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["sweep_private"])
+def test_a_sweep_with_seeded_noise_on_the_users_data_is_not_continued(script, refused, name):
+    before = event_files()
+    refused(lambda: script["run_sweep"](name), "fl.open_sweep")
+    assert event_files() == before
+
+
+@pytest.fixture(params=["same notebook", "renamed notebook"])
+def lab(script, shown, name, tmp_path, monkeypatch, request):
     """The same call's lab, with the note where the release would have put it for this folder and program."""
-    identity = str(Path("stored").resolve()), sys.argv[0], name
+    notebook = sys.argv[0] if request.param == "same notebook" else "Untitled.ipynb"
+    identity = str(Path("stored").resolve()), notebook, name
     key = hashlib.sha256(ascii(identity).encode()).hexdigest()[:16]
     Path("labs").mkdir()
     shutil.copy("session.json", f"labs/{key}.json")
+    monkeypatch.setattr(open_labs, "_OPEN", {})  # as in a new kernel
     monkeypatch.setattr(lab_session, "user_state_path", lambda *_, **__: tmp_path)
     lab = fl.Lab(script["LABS"][name](), "stored", name=name)
     yield lab
@@ -177,9 +204,9 @@ def test_a_lab_restores_its_settings_runs_and_curve_without_training(script, sho
     asyncio.run(lab.wait(60))
     (curve,) = lab.sweeps.values()
     assert_holds(script["columns"](curve.table()), without_marks(shown["curve"]))
-    assert json.loads(lab.experiment.to_json()) == json.loads(session["settings"])
+    assert json.loads(lab.experiment.to_json()) == migrated(json.loads(session["settings"]))
     assert [entry.path.name for entry in lab._state.history.runs] == session["runs"]
-    assert_holds(script["records"](), shown["runs"])
+    assert_holds(script["records"](), with_todays_settings(shown["runs"]))
     assert event_files() == before
 
 

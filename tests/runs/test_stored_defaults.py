@@ -9,15 +9,15 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.user_code import user_objects
+from fedlab_widgets.stored.migration import migrated
 from fedlab_widgets.widgets.state import session as lab_session
 
-from .test_older_versions import kept_as, lines, reported_runs, runs_in, skip_with_older_pydantic
-from .test_stored_edits import assert_only_the_seed_differs, delete_seeded_runs, is_now_secret, stored_spec
+from .test_older_versions import files_in, lines, reported_runs, runs_in
+from .test_stored_edits import stored_spec
 
 pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 
@@ -41,8 +41,6 @@ def script():
 @pytest.fixture(autouse=True)
 def experiment(name, script, tmp_path, monkeypatch):
     """Unpacks the archive. The experiment holds the frames and functions that run folders do not keep."""
-    if "own_method" in name:
-        skip_with_older_pydantic()
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path / "cache"))
     monkeypatch.setattr(user_objects, "_LISTED", {})
@@ -54,22 +52,6 @@ def experiment(name, script, tmp_path, monkeypatch):
 
 def records(folder):
     return {run: lines(run) for run in runs_in(folder)}
-
-
-def assert_ends_like_the_finished(before):
-    """The runs under `killed` have kept their records `before`, and now equal those that version 0.8 finished."""
-    assert [run.parts[1:] for run in runs_in("killed")] == [run.parts[1:] for run in runs_in("finished")]
-    for folder in runs_in("killed"):
-        run = fl.open_run(folder)
-        expected = fl.open_run(Path("finished", *folder.parts[1:]))
-        assert run.status == "finished"
-        assert lines(folder).startswith(before.get(folder, b""))
-        if is_now_secret(folder):
-            continue
-        assert run.experiment == kept_as(expected.experiment, run.experiment)
-        torch.testing.assert_close(run.tensor("model"), expected.tensor("model"), rtol=1e-3, atol=1e-4)
-        for column in expected.history.columns.intersection(["loss", "rmse", "update_norm", "epsilon", "bytes_up"]):
-            assert list(run.history[column]) == pytest.approx(list(expected.history[column]), rel=1e-3, nan_ok=True)
 
 
 @pytest.mark.parametrize("name", [*RUNS, *REPLICATED, *SWEEPS])
@@ -84,80 +66,12 @@ def test_every_run_opens_as_it_was(script, name):
             assert {row: now["history"][column][row] for row in filled} == pytest.approx(filled, rel=1e-9)
 
 
-def assert_killed_run_resumes(name):
-    before = records("killed")
-    assert "incomplete" in {fl.open_run(folder).status for folder in before}
-    if is_now_secret("killed"):
-        with pytest.raises(fl.BadInput, match="seeded noise"):
-            fl.open_run("killed").resume(progress=False)
-        assert records("killed") == before
-    else:
-        fl.open_run("killed").resume(progress=False)
-        assert_ends_like_the_finished(before)
-
-
-@pytest.mark.parametrize("name", ["adamw", "private_dropout", "private_digits", "seeds_table"])
-def test_a_killed_run_resumes_to_the_earlier_result(name):
-    assert_killed_run_resumes(name)
-
-
-@pytest.mark.release
-@pytest.mark.parametrize("name", [*RUNS, *REPLICATED])
-def test_every_killed_run_resumes_to_the_earlier_result(name):
-    assert_killed_run_resumes(name)
-
-
 @pytest.mark.parametrize("name", REPLICATED)
 def test_the_same_call_of_run_overwrites_no_seed(script, name):
     before = records("killed")
     with pytest.raises(fl.BadInput):
         script["run_seeds"](name, "killed")
     assert records("killed") == before
-
-
-def assert_one_more_seed_reuses_the_sweep(script, name):
-    before = records("finished")
-    arguments = script["sweep_arguments"](name) | {"seeds": 3}
-    found = fl.sweep(**arguments, out="finished", workers=1, progress=False)
-    assert set(found.data.status) == {"finished"}
-    assert {folder: lines(folder) for folder in before} == before
-    added = {folder.with_name("seed-2") for folder in before if folder.name == "seed-0"}
-    assert {*runs_in("finished")} == {*before, *added}
-    for folder in added:
-        assert_only_the_seed_differs(folder, 2)
-
-
-@pytest.mark.parametrize("name", ["sweep_adamw", "sweep_epsilon", "sweep_table"])
-def test_the_same_call_with_one_more_seed_reuses_a_finished_sweep(script, name):
-    assert_one_more_seed_reuses_the_sweep(script, name)
-
-
-@pytest.mark.release
-@pytest.mark.parametrize("name", SWEEPS)
-def test_the_same_call_with_one_more_seed_reuses_every_finished_sweep(script, name):
-    assert_one_more_seed_reuses_the_sweep(script, name)
-
-
-def assert_killed_sweep_finishes(script, name):
-    before = records("killed")
-    finished = [folder for folder in before if fl.open_run(folder).status == "finished"]
-    assert len(finished) < len(before)
-    repeat = partial(fl.sweep, **script["sweep_arguments"](name), out="killed", workers=1, progress=False)
-    delete_seeded_runs(repeat, before)
-    repeat()
-    assert all(lines(folder) == before[folder] for folder in finished)
-    assert_ends_like_the_finished(before)
-
-
-@pytest.mark.parametrize("name", ["sweep_optimisers", "sweep_row_not_begun"])
-def test_the_same_call_finishes_a_killed_sweep_with_the_earlier_results(script, name):
-    assert_killed_sweep_finishes(script, name)
-
-
-@pytest.mark.release
-@pytest.mark.parametrize("name", SWEEPS)
-def test_the_same_call_finishes_every_killed_sweep(script, name):
-    assert_killed_sweep_finishes(script, name)
 
 
 @pytest.fixture
@@ -182,6 +96,21 @@ def test_a_lab_restores_its_settings_run_and_curve_without_training(lab):
     asyncio.run(lab.wait(60))
     (curve,) = lab.sweeps.values()
     assert list(curve.data.status) == ["finished", "finished"]
-    assert json.loads(lab.experiment.to_json()) == json.loads(session["settings"])
+    assert json.loads(lab.experiment.to_json()) == migrated(json.loads(session["settings"]))
     assert lab._state.history.recent[0].path == Path("runs", session["selected"]).resolve()
     assert records("runs") == before
+
+
+@pytest.mark.parametrize("name", RUNS)
+def test_a_killed_run_does_not_resume(refused):
+    before = files_in("killed")
+    refused(fl.open_run("killed").resume, "fl.open_run")
+    assert files_in("killed") == before
+
+
+@pytest.mark.parametrize("name", SWEEPS)
+def test_the_same_call_refuses_a_sweep(script, refused, name):
+    before = files_in("killed")
+    refused(partial(fl.sweep, **script["sweep_arguments"](name), out="killed", workers=1), "fl.open_sweep")
+    assert files_in("killed") == before
+    assert set(fl.open_sweep("finished").data.status) == {"finished"}

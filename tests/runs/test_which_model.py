@@ -8,7 +8,7 @@ from fedlab_widgets.cli.tables import words
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*Without client= you get")
 ALONE = {"task": fl.Digits(), "net": fl.Logistic(), "local": fl.SGD(lr=0.3), "rounds": 3,
-         "distribute": fl.KeepLayers(), "name": "alone"}
+         "distribute": fl.LocalLayers(), "name": "alone"}
 
 
 @pytest.fixture(scope="module")
@@ -17,7 +17,7 @@ def runs(tmp_path_factory):
         return fl.run(fl.Experiment(**ALONE | fields), out=tmp_path_factory.mktemp("runs") / name, progress=False)
 
     return {"one": run("one", partition=fl.IID(clients=1)),
-            "two of four": run("two", partition=fl.IID(clients=4), schedule=fl.Lockstep(clients=(1, 3))),
+            "two of four": run("two", partition=fl.IID(clients=4), schedule=fl.Synchronous(clients=(1, 3))),
             "ditto": run("ditto", partition=fl.Shards(clients=6), distribute=fl.Broadcast(), personalise=fl.OwnModel())}
 
 

@@ -34,7 +34,7 @@ STARTS = {
     "run": lambda parent, out: fl.run(parent.experiment, out, by="Ada"),
     "seeds": lambda parent, out: fl.run(parent.experiment, out, seeds=2, workers=1),
     "steps": lambda parent, out: list(fl.steps(parent.experiment, out)),
-    "branch": lambda parent, out: parent.branch(round=1, attack=fl.SignFlip(liars=(1,)), out=out)}
+    "branch": lambda parent, out: parent.branch(round=1, attack=fl.SignFlip(malicious=(1,)), out=out)}
 
 
 @contextmanager

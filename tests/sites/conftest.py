@@ -120,10 +120,11 @@ def equals_simulation(files, tmp_path_factory):
 
 
 @pytest.fixture
-def stored_pilot(tmp_path, monkeypatch):
-    """The folders of commit 517e38d0 in the working directory, with new keys for the sites."""
+def stored_pilot(request, tmp_path, monkeypatch):
+    """The folders of a release, by default 0.7, in the working directory, with new keys for the sites."""
     monkeypatch.chdir(tmp_path)
-    with tarfile.open(Path(__file__).with_name("written_by_0_7") / "pilot.tar.gz") as archive:
+    release = getattr(request, "param", "0.7.0")
+    with tarfile.open(Path(__file__).with_name("written_earlier") / f"{release}.tar.gz") as archive:
         archive.extractall()
     for name in ("cleveland", "hungarian", "va"):
         private, public = node_keys()

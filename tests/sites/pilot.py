@@ -45,7 +45,7 @@ def coordinate():
         for name in FILES:
             wait_for(f"{name}/site.log")
             study.admit(name, f"{name}/{name}.pub")
-        e = fl.Experiment(task=study.task, method=fl.Scaffold(), encode=fl.TopK(fraction=0.2), rounds=6)
+        e = fl.Experiment(task=study.task, method=fl.SCAFFOLD(), encode=fl.TopK(fraction=0.2), rounds=6)
         real = fl.run(e, executor=study.executor(), on_round=lambda result: Path(f"round {result.round}").touch())
     simulated = fl.run(e.changed(task=fl.Sites.simulated(FILES, SCHEMA)), executor=fl.Stacked(chunk=1))
     checks = {"weights": real.status == "finished" and real.tensor("model").equal(simulated.tensor("model"))}

@@ -16,17 +16,18 @@ PLAIN = {"local": ["adam_w"], "local.correct": ["l1_penalty"], "personalise": ["
          "fairness": sorted(ALLOWED["fairness"]), "encode": sorted(ALLOWED["encode"] - {"one_branch"}),
          "aggregate": sorted(ALLOWED["aggregate"] - {"by_branch", *TOLERATED})}
 # These differ in what a site stores or exchanges, so every commit runs them.
-PROTOCOLS = [{"method": fl.Scaffold(), "encode": fl.TopK(fraction=0.2)},
+PROTOCOLS = [{"method": fl.SCAFFOLD(), "encode": fl.TopK(fraction=0.2)},
              {"method": "ditto", "schedule.dropout": 0.5}, {"method": fl.FedLC(), "encode": "low_rank"},
              {"method": "fedper", "fairness": fl.FairThresholds(scope="both")}]
 OTHERS = [*({"method": getattr(fl, name)()} for name in METHODS),
-          {"method": "scaffold", "schedule.sampler": fl.Poisson(q=0.4)},
+          {"method": "scaffold", "schedule.sampler": fl.PoissonSampler(q=0.4)},
           {"method": "fedper", "schedule.clients": (0, 2)}, {"fairness": (fl.Reweigh(scope="global"), "qffl")},
           {"evaluate.every": 2, "local.batch": None},
           *({"local": name, "local.epochs": 1} for name in LOCAL),
           *({path: name} for path, names in PLAIN.items() for name in names),
           *({"aggregate": {"part": name, "f": f}} for name, f in TOLERATED.items()),
-          *({"method": "scaffold", "schedule.sampler": sampler} for sampler in (fl.Fixed(m=2), fl.InTurn(size=1))),
+          *({"method": "scaffold", "schedule.sampler": sampler}
+            for sampler in (fl.UniformSampler(m=2), fl.RoundRobin(size=1))),
           {"schedule.sampler": fl.FractionSampler(0.7)},
           {"schedule.sampler": fl.BySize(m=2)}, {"precision": "float64", "seed": 7}, {"precision": "bf16-mixed"},
           {"local": fl.SGD(momentum=0.9, keep_momentum=True, epochs=3, stragglers=0.5, schedule="cosine")},

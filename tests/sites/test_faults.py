@@ -45,7 +45,7 @@ def with_dropouts(run):
     recorded = cohorts(run)
 
     @fl.part
-    class Recorded(fl.Lockstep):
+    class Recorded(fl.Synchronous):
         def next(self, world, state):
             cohort, clock = super().next(world, state)
             return cohort[torch.tensor(recorded[state.round])], clock
@@ -155,7 +155,7 @@ def test_an_absent_site_is_reported_and_decides_no_best_round(direct):
 def test_sites_that_were_not_sampled_count_as_available(size, direct):
     sites = direct()
     sites.online.remove("va")
-    e = stateful(sites, rounds=3, **{"schedule.sampler": fl.InTurn(size=size)})
+    e = stateful(sites, rounds=3, **{"schedule.sampler": fl.RoundRobin(size=size)})
     assert fl.run(e, executor=sites.executor(3, 2), progress=False).status == "finished"
 
 

@@ -118,7 +118,7 @@ def test_a_stored_study_trains_across_a_lost_message_and_a_lost_relay(stored_pil
         with monkeypatch.context() as patch:   # the first message is lost
             patch.setattr(link, "REPEAT", 3)
             patch.setattr(link.Link, "_send", lambda *_: patch.undo())
-            e = fl.Experiment(task=study.task, method=fl.Scaffold(), rounds=2)
+            e = fl.Experiment(task=study.task, method=fl.SCAFFOLD(), rounds=2)
         run = fl.run(e, executor=study.executor(), progress=False, on_round=lose_the_relay)
     simulated = e.changed(task=fl.Sites.simulated({"hungarian": "hungarian"}, e.task.table))
     assert killed and run.tensor("model").equal(fl.run(simulated, executor=fl.Stacked(chunk=1)).tensor("model"))
@@ -146,7 +146,7 @@ def test_three_hospitals_with_a_killed_site_and_a_restarted_server(files, schema
         refused(lambda: study.admit("va", "va/key"), "public key")
         sites = {name: serve(name) for name in files}
         until(lambda: all(study.connected.values()))
-        e = fl.Experiment(task=study.task, method=fl.Scaffold(), encode=fl.TopK(fraction=0.2), rounds=4)
+        e = fl.Experiment(task=study.task, method=fl.SCAFFOLD(), encode=fl.TopK(fraction=0.2), rounds=4)
         with pytest.raises(KeyboardInterrupt):
             fl.run(e, "run", study.executor(deadline=300), progress=False, on_round=kill_and_restart)
     assert len(fl.open_run("run").rows) == 2

@@ -90,7 +90,7 @@ def test_metrics_change_without_joining_again_and_an_early_end_is_exported(direc
 
 @pytest.mark.parametrize(("model", "method", "buffers"), [
     ("batch norm", fl.FedAvg(), 20), ("batch norm", fl.FedBN(), 0),
-    pytest.param("sigmoid", fl.Scaffold(), 0, marks=pytest.mark.release)], ids=range(3))
+    pytest.param("sigmoid", fl.SCAFFOLD(), 0, marks=pytest.mark.release)], ids=range(3))
 def test_a_users_model_trains_and_no_code_travels(model, method, buffers, direct, files, equals_simulation):
     sites = direct(models=[model_file(MODELS[model])], approve_all=False, exports=True).approve()
     real = sites.run(net=fl.ModelFile.of("net.py"), method=method)

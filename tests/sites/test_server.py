@@ -14,8 +14,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 def test_what_sites_do_not_run_is_refused_before_anything_is_sent(direct, refused):
     sites = direct()
     e, sent = fl.Experiment(task=sites.task), len(sites.sent)
-    for path, value in [("privatise", "gaussian"), ("privatise", "local_noise"), ("encode", "secure_sum"),
-                        ("attack", "sign_flip"), ("probe", "label_inference"), ("schedule", "buffer"),
+    for path, value in [("privatise", "central_dp"), ("privatise", "local_dp"), ("encode", "secure_aggregation"),
+                        ("attack", "sign_flip"), ("probe", "label_inference"), ("schedule", "buffered_async"),
                         ("network", "access_lines"), ("partition", "iid"), ("net", torch.nn.Linear(10, 2)),
                         ("local", lambda model, loader, client: None), ("local", "feddf"), ("schedule.unseen", 0.4),
                         ("fairness", fl.FairThresholds(scope="local")),

@@ -100,10 +100,10 @@ def test_a_users_server_parts_need_nothing_at_the_sites(direct, equals_simulatio
     def middle(updates, weights):
         return updates.median(0).values
 
-    class OwnMomentum(fl.Momentum):
+    class OwnMomentum(fl.ServerMomentum):
         pass
 
-    class OwnSampler(fl.Fixed):
+    class OwnSampler(fl.UniformSampler):
         pass
 
     Path("net.py").write_text(MODEL)

@@ -1,4 +1,4 @@
-"""The study, sites, ledgers and interrupted runs that commit 517e38d0 wrote."""
+"""The study, sites, ledgers and interrupted runs that releases 0.7 and 0.9 wrote."""
 
 import json
 from pathlib import Path
@@ -28,6 +28,7 @@ class Stored(Direct):
         self.approve()
 
 
+@pytest.mark.parametrize("stored_pilot", ["0.9.0"], indirect=True)
 def test_a_run_resumes_after_a_new_approval_with_its_split_and_its_client_state(stored_pilot):
     sites, run = Stored(["hungarian"]), fl.open_run("plain")
     assert tasks.described(sites, ["hungarian"], sites.study, "study") == run.experiment.task and len(run.rows) == 2
@@ -38,15 +39,32 @@ def test_a_run_resumes_after_a_new_approval_with_its_split_and_its_client_state(
     assert [*Path("hungarian").glob("exports/*/model.pt2")]
 
 
-def test_a_private_run_resumes_with_its_noise_and_pays_for_no_round_twice(stored_pilot):
-    sites, recorded = Stored(["cleveland", "va"]), json.loads(Path("epsilons.json").read_bytes())
+def private_sites():
+    """Their ledgers still have the totals that the release computed."""
+    recorded = json.loads(Path("epsilons.json").read_bytes())
     assert {name: Site(Path(name)).ledger.epsilon() for name in recorded} == pytest.approx(recorded)
-    run = fl.open_run("private").resume(executor=sites.executor(approval=600), progress=False)
+    return Stored(["cleveland", "va"])
+
+
+@pytest.mark.parametrize("stored_pilot", ["0.9.0"], indirect=True)
+@pytest.mark.parametrize("from_the_start", [False, True])
+def test_a_private_run_continues_and_pays_for_no_round_twice(stored_pilot, from_the_start):
+    sites, stored = private_sites(), fl.open_run("private")
+    paid, first_rounds = {name: site.ledger.entries() for name, site in sites.sites.items()}, stored.history
+    how = {"executor": sites.executor(approval=600), "progress": False}
+    run = fl.run(stored.experiment, "again", **how) if from_the_start else stored.resume(**how)
     assert run.status == "finished" and run.history.epsilon.iloc[-1] == pytest.approx(3, rel=0.01)
-    assert RANKED_SPLIT in run.privacy_report().guarantees[0].caveat_kinds and RANKED_SPLIT in sites.screens["va"]
-    larger, smaller = (site.ledger.entries() for site in sites.sites.values())
-    assert sum(entry.steps for entry in smaller) == 5 * 4
-    assert larger[-1].noise_multiplier == pytest.approx(smaller[0].noise_multiplier, rel=1e-3)
+    assert list(run.history.update_norm[:2]) == pytest.approx(list(first_rounds.update_norm))
+    for name, site in sites.sites.items():
+        steps_per_round = sum(entry.steps for entry in paid[name]) / 3  # the third was sent, but never recorded
+        assert sum(entry.steps for entry in site.ledger.entries()) == 5 * steps_per_round > 0
+
+
+def test_a_run_of_0_7_opens_with_its_caveat_and_costs_nothing_more(stored_pilot, refused):
+    sites, run = private_sites(), fl.open_run("private")
+    assert RANKED_SPLIT in run.privacy_report().guarantees[0].caveat_kinds and len(run.rows) == 2
+    refused(lambda: run.resume(executor=sites.executor(approval=600), progress=False), "fl.open_run")
+    private_sites()
 
 
 def test_a_site_keeps_the_reading_that_it_joined_with(stored_pilot):

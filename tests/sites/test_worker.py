@@ -47,7 +47,7 @@ def test_only_listed_parts_in_json_and_safetensors_are_accepted(direct):
         assert unpack(sites.workers["va"](message)) == unsupported
     for change in ({"net": {"part": "hugging_face", "path": "."}}, {"net": "cnn"}, {"method": "fedavg"},
                    {"task": {"part": "text_files", "path": "."}}, {"task": "adult"}, {"net": {"part": "mean"}},
-                   {"privatise": "gaussian"}, {"probe": ["gradient_inversion"]}, {"local": {"part": "sgd"}}):
+                   {"privatise": "central_dp"}, {"probe": ["gradient_inversion"]}, {"local": {"part": "sgd"}}):
         assert ask(sites, json.dumps(json.loads(e.to_json()) | change, indent=2)) == unsupported
     assert ask(sites, e, torch.zeros(3)) == ask(sites, e, round=2) == ask(sites, e, steps=("evaluate",)) == unsupported
     assert ask(sites, e, release="0.1") == ({"refused": "release"}, {})

@@ -28,7 +28,7 @@ if __name__ == "__main__":
     settings = {
         "Adult": adult,
         "Adult, 10 of 100 unequal clients": adult.changed(
-            partition=fl.Quantity(clients=100), schedule=fl.Lockstep(sampler=fl.Fixed(m=10))
+            partition=fl.Quantity(clients=100), schedule=fl.Synchronous(sampler=fl.UniformSampler(m=10))
         ),
         "rare outcome": adult.changed(task=rare()),
         "heart disease": adult.changed(task=fl.HeartDisease()),

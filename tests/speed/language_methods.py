@@ -11,6 +11,7 @@ import argparse
 import json
 
 import fedlab_widgets as fl
+from fedlab_widgets.core import events
 from fedlab_widgets.readers.shipped import read_austen
 from fedlab_widgets.readers.text.tokenizer import tokenizer_of
 
@@ -30,9 +31,9 @@ def offsite(model, **fields):
 # The changes to the common experiment, from the Hugging Face model.
 METHODS = {
     "full": lambda model: {"local": adam(1e-4)},
-    "lora": lambda model: {"net": fl.Lora(of=model, rank=4, alpha=8), "local": adam(3e-3)},
-    "ffa-lora": lambda model: {"net": fl.Lora(of=model, rank=4, alpha=8, freeze_a=True), "local": adam(1e-2)},
-    "fedex-lora": lambda model: {"net": fl.ExactLora(of=model, rank=4, alpha=8, residual_rank=60), "local": adam(3e-3)},
+    "lora": lambda model: {"net": fl.LoRA(of=model, rank=4, alpha=8), "local": adam(3e-3)},
+    "ffa-lora": lambda model: {"net": fl.LoRA(of=model, rank=4, alpha=8, freeze_a=True), "local": adam(1e-2)},
+    "fedex-lora": lambda model: {"net": fl.ExactLoRA(of=model, rank=4, alpha=8, residual_rank=60), "local": adam(3e-3)},
     "adapters": lambda model: {"net": fl.Bottleneck(of=model, width=16, layers=("@outputs",)), "local": adam(3e-3)},
     "mos": lambda model: {"net": fl.MixtureOfShards(of=model, rank=4, pool=1), "local": adam(1e-2)},
     "prompt-tuning": lambda model: {"net": fl.SoftPrompt(of=model), "local": adam(3e-2)},
@@ -40,7 +41,7 @@ METHODS = {
     "crash": lambda model: offsite(model, choose="clustered", repeat=True),
     "streaming-diloco": lambda model: {   # needs about 12 GB of memory
         "local": fl.Streaming(steps=4, batch=2, lr=1e-4, weight_decay=0), "distribute": fl.Changes(),
-        "encode": fl.Float4(), "server": fl.Momentum(lr=0.7, beta=0.9, nesterov=True), "rounds": 3},
+        "encode": fl.Float4(), "server": fl.ServerMomentum(lr=0.7, beta=0.9, nesterov=True), "rounds": 3},
 }
 
 
@@ -65,7 +66,7 @@ def experiment(path, validate):
 
 def further(run):
     """The columns that a sweep lacks."""
-    return {"untuned": next(event for event in run.events if isinstance(event, fl.events.Started)).baseline,
+    return {"untuned": next(event for event in run.events if isinstance(event, events.Started)).baseline,
             "upload": run.history.bytes_up.sum() / 1e6, "download": run.history.bytes_down.sum() / 1e6}
 
 

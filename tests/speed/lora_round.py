@@ -62,7 +62,7 @@ def ours(clients, rounds):
 
     task = fl.from_texts(texts_of(clients), client=range(clients), tokenizer=MODEL, context=TOKENS, test=0,
                          validation=0)
-    net = fl.Lora(of=fl.HuggingFace(path=MODEL), rank=RANK, alpha=2 * RANK, layers=[f"*.{name}" for name in LAYERS])
+    net = fl.LoRA(of=fl.HuggingFace(path=MODEL), rank=RANK, alpha=2 * RANK, layers=[f"*.{name}" for name in LAYERS])
     # One more round than is taken: the last would also generate a sample.
     e = fl.Experiment(task=task, net=net, local=fl.AdamW(lr=LR, steps=STEPS, batch=BATCH), rounds=rounds + 1,
                       evaluate=fl.Evaluation(every=rounds + 1))

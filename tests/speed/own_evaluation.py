@@ -57,12 +57,12 @@ def milliseconds(experiment):
 
 
 if __name__ == "__main__":
-    data = fl.Mnist().load()
+    data = fl.MNIST().load()
     cnn = nn.Sequential(nn.Conv2d(1, 16, 5), nn.ReLU(), nn.MaxPool2d(2), nn.Flatten(), nn.Linear(2304, 10))
     settings = {
-        "MLP": (fl.Mnist(), Net()),
-        "MLP with BatchNorm": (fl.Mnist(), Net(nn.BatchNorm1d(64))),
-        "CNN": (fl.Mnist(), cnn),
+        "MLP": (fl.MNIST(), Net()),
+        "MLP with BatchNorm": (fl.MNIST(), Net(nn.BatchNorm1d(64))),
+        "CNN": (fl.MNIST(), cnn),
         "MLP, own loss": (fl.from_arrays(data.x, data.y, loss=smoothed_loss), Net()),
     }
     methods = {

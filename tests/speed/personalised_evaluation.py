@@ -29,7 +29,7 @@ def task(train, test, *shape):
 
 def setting(data, net, clients, sampled, rounds):
     return fl.Experiment(task=data, net=net, partition=fl.IID(clients=clients), rounds=rounds,
-                         local=fl.SGD(epochs=1), schedule=fl.Lockstep(sampler=fl.Fixed(m=sampled)))
+                         local=fl.SGD(epochs=1), schedule=fl.Synchronous(sampler=fl.UniformSampler(m=sampled)))
 
 
 def peak():

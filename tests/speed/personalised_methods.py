@@ -7,8 +7,8 @@ import sys
 from statistics import mean, stdev
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.events import Evaluated
+from tests.small_recipes import small_recipe
 
 RECIPES = "fedavg fine-tuning local-only per-fedavg pfedme fedbabu fedrod fedala lg-fedavg".split()
 SETTINGS = {"skewed": {}, "permuted": {"partition": fl.PermutedLabels(), "local.epochs": 1, "local.batch": 32}}
@@ -16,14 +16,14 @@ SETTINGS = {"skewed": {}, "permuted": {"partition": fl.PermutedLabels(), "local.
 
 def candidates(name, setting):
     """The experiments among which a method's settings are chosen."""
-    sgd = former_recipe("fine-tuning").changed(personalise=None)
-    baselines = {"fedavg": [sgd], "local-only": [sgd.changed(distribute=fl.KeepLayers())],
+    sgd = small_recipe("fine-tuning").changed(personalise=None)
+    baselines = {"fedavg": [sgd], "local-only": [sgd.changed(distribute=fl.LocalLayers())],
                  "fine-tuning": [sgd.changed(personalise=fl.FineTune(epochs=epochs, scale=scale))
                                  for epochs in (2, 5) for scale in (0.3, 1)]}
     if name in ("per-fedavg", "pfedme"):   # as in their papers
-        baselines[name] = [former_recipe(name).changed(aggregate=fl.Mean(weights="uniform"))]
+        baselines[name] = [small_recipe(name).changed(aggregate=fl.Mean(weights="uniform"))]
     return [e.changed(rounds=20, **SETTINGS[setting], **{"evaluate.every": 20, "local.lr": lr})
-            for e in baselines.get(name) or [former_recipe(name)] for lr in (0.1, 0.3, 1.0)]
+            for e in baselines.get(name) or [small_recipe(name)] for lr in (0.1, 0.3, 1.0)]
 
 
 def final(e):

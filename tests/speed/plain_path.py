@@ -66,7 +66,7 @@ def ratio(model, datasets, local, sliced=False):
 
 if __name__ == "__main__":
     torch.set_num_threads(1)
-    mnist, sgd = fl.Mnist().load(), fl.SGD(lr=0.01, batch=BATCH)
+    mnist, sgd = fl.MNIST().load(), fl.SGD(lr=0.01, batch=BATCH)
     pairs = [*zip(mnist.x.split(SAMPLES), mnist.y.split(SAMPLES), strict=True)][:CLIENTS]
     tensors, lazy = ([kind(*pair) for pair in pairs] for kind in (TensorDataset, Augmented))
     for name, make in MODELS.items():

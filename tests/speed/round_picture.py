@@ -15,7 +15,7 @@ WORKLOADS = {   # experiment, pairs of runs
     "default with Krum under attack": (fl.Experiment(aggregate=fl.Krum(), attack=fl.SignFlip()), 5),
     "1,000 clients": (fl.Experiment(partition=fl.IID(clients=1000), rounds=10), 5),
     "100 of 1,000 clients": (fl.Experiment(partition=fl.IID(clients=1000), net=fl.MLP(hidden=(64,)), rounds=100,
-                                           schedule=fl.Lockstep(sampler=fl.Fixed(m=100)),
+                                           schedule=fl.Synchronous(sampler=fl.UniformSampler(m=100)),
                                            evaluate=fl.Evaluation(every=100)), 5),
     "4.4 million weights": (fl.Experiment(task=fl.Digits(), partition=fl.IID(), net=fl.MLP(hidden=(2048, 2048)),
                                           rounds=2), 3)}

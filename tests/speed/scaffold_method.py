@@ -127,7 +127,7 @@ def method_rounds(method, model, datasets, test):
 
 if __name__ == "__main__":
     torch.set_num_threads(1)
-    mnist = fl.Mnist().load()
+    mnist = fl.MNIST().load()
     for name, (make, clients, samples) in WORKLOADS.items():
         if " ".join(sys.argv[1:]) not in name:
             continue

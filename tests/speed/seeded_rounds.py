@@ -41,7 +41,7 @@ def seconds(work, times=1):
 def experiment(method, args):
     return fl.recipe(method).changed(
         task=fl.Austen(tokenizer=args.model, context=CONTEXT, stride=1000), net=fl.HuggingFace(path=args.model),
-        partition=fl.IID(clients=CLIENTS), schedule=fl.Lockstep(), rounds=1000,
+        partition=fl.IID(clients=CLIENTS), schedule=fl.Synchronous(), rounds=1000,
         evaluate=fl.Evaluation(every=1000, readings=(fl.Accuracy(),)),
         **{"local.steps": args.steps, "local.batch": args.batch, "local.lr": 1e-7 if method == "fedkseed" else 1e-4})
 

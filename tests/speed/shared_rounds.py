@@ -22,7 +22,7 @@ if __name__ == "__main__":
     for name, (fields, unit) in settings.items():
         own = fl.Experiment(partition=fl.IID(clients=10), local=fl.SGD(epochs=1).private(unit=unit), **fields)
         shared = own.changed(local=fl.SGD().private(unit=unit, shared_by=10))
-        experiments = [own, shared, shared.changed(encode=fl.SecureSum())]
+        experiments = [own, shared, shared.changed(encode=fl.SecureAggregation())]
         times = np.median(round_times(experiments, REPEATS)[:, 1], axis=-1)
         ratios = times / times[0]
         print(f"{name}: {1000 * times[0]:.0f} ms, shared {ratios[1]:.2f}, with masking {ratios[2]:.2f}")

@@ -40,7 +40,7 @@ def main(rounds):
         table = pd.read_csv(data_folder() / f"heart_disease/processed.{name}.data.gz", names=COLUMNS)
         table.assign(disease=table.disease.clip(upper=1)).to_csv(file, index=False)
     with fl.Sites.local(files, SCHEMA) as study:
-        for method in (fl.FedAvg(), fl.FedProx(), fl.Scaffold(encode=fl.TopK(fraction=0.2))):
+        for method in (fl.FedAvg(), fl.FedProx(), fl.SCAFFOLD(encode=fl.TopK(fraction=0.2))):
             e = fl.Experiment(task=study.task, method=method, rounds=rounds)
             simulated, here = timed(e.changed(task=fl.Sites.simulated(files, SCHEMA)), fl.Stacked(chunk=1))
             real, there = timed(e, study.executor())

@@ -19,13 +19,13 @@ PRIVATE = [name for name, entry in BOOK.items() if entry.experiment.privatise an
 
 def weakened(kind, factor):
     """A mechanism that adds only a fraction of the noise that it accounts for."""
-    class Central(fl.Gaussian):
+    class Central(fl.CentralDP):
         def noise(self, total, ledger, sensitivity, key, mine):
             return super().noise(total, ledger, sensitivity * factor, key, mine)
 
-    class OnClients(fl.LocalNoise):
-        def client(self, rows, keys, ledger):
-            return super().client(rows, keys, replace(ledger, noise_multiplier=ledger.noise_multiplier * factor))
+    class OnClients(fl.LocalDP):
+        def _with_noise(self, rows, keys, ledger):
+            return super()._with_noise(rows, keys, replace(ledger, noise_multiplier=ledger.noise_multiplier * factor))
 
     class InSteps(fl.PrivateSGD):
         def _noise(self, world, sizes):
@@ -41,7 +41,7 @@ def weakened(kind, factor):
 @pytest.fixture(scope="module")
 def private():
     return fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=400), net=fl.Logistic(), rounds=3,
-                         privatise=fl.Gaussian(noise_multiplier=4.0),
+                         privatise=fl.CentralDP(noise_multiplier=4.0),
                          aggregate=fl.Mean(weights="uniform", denominator="expected"))
 
 
@@ -73,7 +73,7 @@ def test_an_audit_knows_when_it_is_too_weak(private):
 
 
 @pytest.mark.parametrize(("change", "words"), [
-    ({"local": fl.PrivateSGD()}, ("local = private_sgd", "privatise = CentralDP")),
+    ({"local": fl.PrivateSGD()}, ("local = PrivateSGD", "privatise = CentralDP")),
     ({"privatise": None, "evaluate.readings": fl.Decomposition(epsilon=1.0)}, ("epsilon", "tables", "'CentralDP'")),
 ], ids=lambda value: next(iter(value)) if isinstance(value, dict) else "")
 def test_what_canaries_say_nothing_of_is_refused(private, refused, change, words):
@@ -109,24 +109,24 @@ def test_the_reported_epsilon_comes_with_its_caveats(private):
 
 @pytest.mark.slow
 def test_noise_that_skips_coordinates_or_repeats_is_caught(private):
-    class Half(fl.Gaussian):
+    class Half(fl.CentralDP):
         def noise(self, total, ledger, sensitivity, key, mine):
             noisy, mine = super().noise(total, ledger, sensitivity, key, mine)
             noisy[::2] = total[::2]
             return noisy, mine
 
-    class Repeated(fl.Gaussian):
+    class Repeated(fl.CentralDP):
         def noise(self, total, ledger, sensitivity, key, mine):
             return super().noise(total, ledger, sensitivity, 0 * key, mine)
 
-    sampled = private.changed(rounds=10, **{"schedule.sampler": fl.Poisson(q=0.2)})
+    sampled = private.changed(rounds=10, **{"schedule.sampler": fl.PoissonSampler(q=0.2)})
     for e, mechanism in ((private, Half), (sampled, Half), (sampled, Repeated)):
         assert fl.audit_privacy(e.changed(privatise=mechanism(epsilon=3))).verdict == "contradicted"
 
 
 @pytest.mark.release
 def test_a_few_coordinates_without_noise_are_not_consistent():
-    class WithoutBias(fl.Gaussian):
+    class WithoutBias(fl.CentralDP):
         def noise(self, total, *arguments):
             bias = total[-2:].clone()
             noisy, state = super().noise(total, *arguments)

@@ -16,7 +16,7 @@ from fedlab_widgets.widgets.runs.runs_table import RunsTable
 pytestmark = pytest.mark.slow
 
 GAP = "parity_gap(b - a)"
-DP = {"privatise": fl.Gaussian(noise_multiplier=2.0, secret_noise=False),
+DP = {"privatise": fl.CentralDP(noise_multiplier=2.0, secret_noise=False),
       "aggregate": fl.Mean(weights="uniform", denominator="expected")}
 
 
@@ -106,12 +106,11 @@ def test_a_sweep_records_epsilon_communication_and_signed_gaps(runs, tmp_path):
 
 # --- methods as an axis ---------------------------------------------------------------------------------------------
 
-@pytest.mark.filterwarnings("ignore:with these changes, the recipe")
 def test_a_cell_is_the_run_that_one_would_set_up_by_hand(tmp_path):
     base = experiment("a", partition=fl.Dirichlet(clients=3), **{"local.lr": 0.05})
     found = fl.sweep(base, {"method": ["fedavg", "SCAFFOLD"], "partition.alpha": [0.3]}, 1, tmp_path / "sweep")
-    by_hand = fl.recipe("scaffold").changed(task=base.task, net=base.net, rounds=3, **{"local.lr": 0.05},
-                                            partition=fl.Dirichlet(clients=3, alpha=0.3))
+    by_hand = fl.Experiment(task=base.task, net=base.net, rounds=3, local=fl.SGD(lr=0.05), method=fl.SCAFFOLD(),
+                            partition=fl.Dirichlet(clients=3, alpha=0.3))
     assert found.axes["method"] == ("FedAvg", "SCAFFOLD") and found.default_kind == "lines"
     assert fl.open_run(found.path / found.data.folder[1]).experiment == by_hand
     assert found.data.loss[1] == fl.run(by_hand, tmp_path / "run", progress=False).history.loss.iloc[-1]
@@ -123,6 +122,6 @@ def test_the_users_conditions_stay_in_every_cell():
         e = changed(base, {"method": name})
         assert (e.task, e.attack, e.aggregate) == (base.task, base.attack, fl.recipe(name).aggregate)
         assert (e.local.lr, e.local.epochs) == (0.3, 2)
-    tuned = fl.recipe("krum").changed(**{"aggregate.f": 1, "local.lr": 0.3})
+    tuned = fl.recipe("krum").changed(**{"local.lr": 0.3})
     assert changed(tuned, {"method": "krum"}) == tuned and changed(tuned, {"method": "fedavg"}).aggregate == fl.Mean()
     assert changed(base, {"method": "centralised", "partition.skew": 0.5}).partition.clients == 1

@@ -81,9 +81,9 @@ def test_a_coalition_is_fedavg_on_the_data_that_its_clients_always_have():
 
 @pytest.mark.slow
 def test_the_malicious_client_is_the_same_in_every_coalition_and_ranks_last(trained):
-    run = fl.run(SMALL.changed(attack=fl.LabelFlip(liars=0.34)), progress=False)
+    run = fl.run(SMALL.changed(attack=fl.LabelFlip(malicious=0.34)), progress=False)
     found, (bad,) = contributions(run), run.clients.index[run.clients.liar]
-    assert {e.attack.liars for e in trained} == {(bad,)} and found.table.malicious[bad]
+    assert {e.attack.malicious for e in trained} == {(bad,)} and found.table.malicious[bad]
     assert found.table["rank"][bad] == 3 and found.coalitions[0, 1, 2] == run.history.accuracy.iloc[-1]
     assert "Exact Shapley values from 7" in str(found) and "No ε" in found._repr_html_()
 
@@ -117,15 +117,15 @@ def test_an_interrupt_says_how_to_continue():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("changes", [
-    {"personalise": fl.FineTune()}, {"distribute": fl.KeepLayers()}, {"evaluate.patience": 1},
-    {"schedule": fl.Lockstep(clients=(0, 2), sampler=fl.Fixed(m=1))},
+    {"personalise": fl.FineTune()}, {"distribute": fl.LocalLayers()}, {"evaluate.patience": 1},
+    {"schedule": fl.Synchronous(clients=(0, 2), sampler=fl.UniformSampler(m=1))},
     {"task": fl.Parkinsons(), "local.lr": 0.01}], ids=lambda changes: next(iter(changes)))
 def test_values_add_up_to_the_gain_of_the_whole_run(changes):
     e = SMALL.changed(**changes)
     found, run = contributions(e), fl.run(e, progress=False)
     gain = (run.history[run.metric].iloc[-1] - found.coalitions[()]) * (1 if run.higher_is_better else -1)
     assert found.table.shapley.sum() == pytest.approx(gain) and gain > 0
-    assert found.table.index.tolist() == [*e.schedule.eligible(3)]
+    assert found.table.index.tolist() == [*e.schedule.participation(3).eligible]
 
 
 @pytest.mark.slow
@@ -154,7 +154,7 @@ def test_a_diverged_coalition_counts_as_the_initial_model():
     ({"schedule": fl.Modest()}, {}, "selects its own clients"),
     ({}, {"method": "banzhaf"}, "method = 'banzhaf' must be one of"), ({}, {"per_size": 1}, "per_size = 1"),
     ({}, {"metric": "acc"}, "metric = 'acc'.*accuracy, loss"),
-    ({"distribute": fl.KeepLayers()}, {"metric": "mean_client"}, "cannot be compared")])
+    ({"distribute": fl.LocalLayers()}, {"metric": "mean_client"}, "cannot be compared")])
 def test_bad_input_is_refused_before_any_training(trained, changes, arguments, words):
     with pytest.raises(fl.BadInput, match=words):
         contributions(SMALL.changed(**changes), **arguments)
@@ -167,7 +167,7 @@ def test_on_digits_with_a_label_flipping_client(clients, per_size):
     players, covered = tuple(range(clients)), []
     for seed in UNTUNED:
         e = SMALL.changed(partition=fl.Dirichlet(clients=clients, alpha=1), local=fl.SGD(), rounds=5, seed=seed,
-                          attack=fl.LabelFlip(liars=1 / clients))
+                          attack=fl.LabelFlip(malicious=1 / clients))
         exact, sampled = contributions(e), contributions(e, "sampled", per_size=per_size, seed=seed).table
         table = exact.table
         phi, half = np.array([shapley(players, sample_of(exact.coalitions, players, per_size, draw))

@@ -139,7 +139,7 @@ def test_the_changed_part_states_the_leading_metric():
 
     cases = [
         ({"encode": fl.TopK()}, ["upload_mb"]),
-        ({"encode": fl.SecureSum()}, []),
+        ({"encode": fl.SecureAggregation()}, []),
         ({"fairness": fl.FairThresholds(gap="opportunity")}, ["opportunity_gap"]),
         ({"fairness": fl.AFL()}, ["worst_client"]),
         ({"local": fl.PrivateSGD(epsilon=3)}, ["epsilon"]),
@@ -154,7 +154,7 @@ def test_the_changed_part_states_the_leading_metric():
 
 @pytest.mark.slow
 def test_a_backdoor_leads_with_its_success_and_personalisation_with_the_clients(plain, train):
-    found = fl.difference(plain, train(attack=fl.Backdoor(liars=(0,))))
+    found = fl.difference(plain, train(attack=fl.Backdoor(malicious=(0,))))
     assert found.leading == ("attack_success", "accuracy") and found.verdicts["attack_success"] is None
     assert fl.difference(plain, train(method=fl.Ditto())).leading == ("mean_client",)
 
@@ -202,7 +202,7 @@ def test_a_sample_or_two_give_a_client_no_verdict(tmp_path, clients, is_clear):
 
 
 def test_a_model_that_is_no_better_than_a_constant_earns_nothing_for_its_gap(plain, train):
-    found = fl.difference(plain, train(attack=fl.SignFlip(liars=(0, 1))))
+    found = fl.difference(plain, train(attack=fl.SignFlip(malicious=(0, 1))))
     assert [bool(side) for side in found.constant] == [False, True]
     assert found.verdicts["accuracy"] == "worse" and found.verdicts["parity_gap"] is None
 
@@ -271,7 +271,7 @@ def test_own_metrics_and_losses_get_no_guessed_verdict(plain, train):
         metrics=["accuracy", missed, {"error_rate": missed}],
         loss=torch.nn.CrossEntropyLoss(label_smoothing=0.2),
     )
-    good, bad = train(task=own), train(task=own, attack=fl.SignFlip(liars=(0, 1)))
+    good, bad = train(task=own), train(task=own, attack=fl.SignFlip(malicious=(0, 1)))
     verdicts = fl.difference(good, bad).verdicts
     assert [verdicts[name] for name in ("missed", "error_rate", "loss")] == ["undecided", "worse", "worse"]
     assert fl.difference(plain, good).verdicts["loss"] is None
@@ -299,12 +299,12 @@ def test_with_a_rare_outcome_balanced_accuracy_tells_which_model_is_constant(tra
     rare = [table.assign(approved=table.score + table.age > 3) for table in (TRAINING, TEST)]
     loss = torch.nn.CrossEntropyLoss(weight=torch.tensor([1.0, 50.0]))
     weighted = fl.from_frame(rare[0], "approved", sensitive="sex", test=rare[1], loss=loss)
-    good, broken = train(task=weighted), train(task=weighted, attack=fl.SignFlip(liars=(0, 1)))
+    good, broken = train(task=weighted), train(task=weighted, attack=fl.SignFlip(malicious=(0, 1)))
     assert good.reported["accuracy"] < 1 - rare[1].approved.mean()
     assert [bool(side) for side in fl.difference(good, broken).constant] == [False, True]
 
     by_recall = fl.from_frame(rare[0], "approved", test=rare[1], loss=loss, metrics="recall")
-    always = train(task=by_recall, attack=fl.LabelFlip(liars=(0, 1, 2)))
+    always = train(task=by_recall, attack=fl.LabelFlip(malicious=(0, 1, 2)))
     found = fl.difference(train(task=by_recall), always)
     assert always.reported["recall"] == 1 and [bool(side) for side in found.constant] == [False, True]
     assert found.leading == ("recall", TEST_BALANCED) and found.verdicts[TEST_BALANCED] == "worse"

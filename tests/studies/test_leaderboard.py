@@ -173,7 +173,7 @@ class Longer(fl.Method):
     ("skew", Longer(), {}, True), ("bytes", fl.TopK(), {"local.steps": [25]}, True),
     pytest.param("skew", fl.Adam(), {}, True, marks=pytest.mark.release),
     pytest.param("bytes", one_step, {}, True, marks=pytest.mark.release),
-    ("privacy", fl.Gaussian(epsilon=2, delta=1e-6), {}, False),
+    ("privacy", fl.CentralDP(epsilon=2, delta=1e-6), {}, False),
     ("privacy", fl.FedAvg(), {"privatise.delta": [5e-4]}, True)])
 def test_an_entry_that_leaves_the_setting_has_no_rank(problem, method, tune, leaves, small):
     table = fl.leaderboard(problem, method, tune={"local.lr": [0.1]} | tune, seeds=2, workers=1).table()
@@ -319,7 +319,7 @@ def test_a_function_counts_with_its_worst_attack_and_a_codec_with_its_bytes(smal
 
 @pytest.mark.slow
 @pytest.mark.parametrize("problem, method, how", [
-    ("drift", None, {}), ("skew", fl.Ditto(), {}), ("skew", fl.Reweigh(), {}), ("skew", fl.Gaussian(), {}),
+    ("drift", None, {}), ("skew", fl.Ditto(), {}), ("skew", fl.Reweigh(), {}), ("skew", fl.CentralDP(), {}),
     ("privacy", fl.Median(), {}), ("attacks", fl.Bulyan(f=4), {}), ("skew", 3, {}),
     ("skew", fl.FedAvg(), {"seeds": 1}), ("skew", fl.FedAvg(), {"seeds": 11}),
     ("bytes", [fl.TopK(), fl.Ditto()], {}), ("bytes", [fl.TopK(), fl.TopK(fraction=0.2)], {}),

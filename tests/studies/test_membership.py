@@ -58,8 +58,8 @@ def test_the_attack_is_repeatable():
 
 
 @pytest.mark.parametrize(("change", "words"), [
-    ({"partition": "rotated"}, ("partition = rotated", "'iid'")),
-    ({"distribute": "own_models", "aggregate": "gossip"}, ("distribute = own_models", "'broadcast'")),
+    ({"partition": "rotated"}, ("partition = Rotated", "'iid'")),
+    ({"distribute": "own_models", "aggregate": "gossip"}, ("distribute = OwnModels", "'broadcast'")),
 ], ids=["changed rows", "own models"])
 def test_runs_without_rows_in_common_are_refused(refused, change, words):
     refused(lambda: fl.membership(QUICK.changed(**change)), *words)

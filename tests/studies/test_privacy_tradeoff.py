@@ -97,8 +97,8 @@ def test_runs_differ_in_privacy_alone():
             fl.SGD(**shared), fl.PrivateSGD(**shared, **own, noise_multiplier=0),
             *(fl.PrivateSGD(**shared, **own, epsilon=epsilon) for epsilon in (3, 1, 0.3))]
     mean = fl.Mean(weights="uniform", denominator="expected")
-    design = Design.of(small(privatise=fl.Gaussian(clip=0.2), aggregate=mean), [2])
-    assert [*design.axes["privatise"].values()] == [None, fl.Gaussian(clip=0.2, epsilon=2)]
+    design = Design.of(small(privatise=fl.CentralDP(clip=0.2), aggregate=mean), [2])
+    assert [*design.axes["privatise"].values()] == [None, fl.CentralDP(clip=0.2, epsilon=2)]
     assert design.experiment.aggregate == mean
 
 
@@ -108,7 +108,7 @@ def test_the_mitigation_and_the_gap_follow_each_other():
     assert Design.of(small(), gap="opportunity").axes["fairness"] == {WITHOUT: (), WITH: (opportunity,)}
     assert Design.of(small(groups=("a", "b", "c"))).mitigations == (fl.FairThresholds(),)
     assert Design.of(small(**{"evaluate.patience": 1})).mitigations == (fl.Reweigh(),)
-    assert Design.of(small(privatise=fl.LocalNoise())).mitigations == (fl.ParityPenalty(),)
+    assert Design.of(small(privatise=fl.LocalDP())).mitigations == (fl.ParityPenalty(),)
 
 
 def test_a_tiny_group_is_in_the_table_but_not_in_the_figure(tmp_path):
@@ -128,7 +128,7 @@ def test_a_mitigation_between_clients_needs_no_groups(tmp_path):
     *(({}, {"epsilons": bad}, "epsilons") for bad in ([], 3, "13", [0], [math.nan], [None], [True], [1e9])),
     ({}, {"gap": "wide"}, "gap"), ({}, {"seeds": 0}, "seeds"),
     ({"fairness": fl.FairThresholds(epsilon=1)}, {}, "fairness.0"),
-    ({"partition": fl.Reuse(of=fl.IID(clients=2), clients=4)}, {}, "reuse"),
+    ({"partition": fl.Reuse(of=fl.IID(clients=2), clients=4)}, {}, "Reuse"),
     ({"fairness": fl.FairThresholds(), "personalise": fl.FineTune()}, {}, WITH)])
 def test_bad_input_is_refused_before_any_training(tmp_path, changes, arguments, named):
     e = small(**changes)

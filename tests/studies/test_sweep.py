@@ -18,7 +18,8 @@ from fedlab_widgets.studies.sweep_table import cells
 
 BASE = fl.Experiment(name="swept", task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=2,
                      evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
-AXES = {"attack": {"none": None, "sign flip": fl.SignFlip(liars=(0,), scale=8)}, "aggregate": [fl.Mean(), fl.Median()]}
+AXES = {"attack": {"none": None, "sign flip": fl.SignFlip(malicious=(0,), scale=8)},
+        "aggregate": [fl.Mean(), fl.Median()]}
 
 
 @pytest.fixture(scope="module")
@@ -110,7 +111,7 @@ def test_a_cell_shows_a_map_or_a_table(found):
     ({"axes": {"aggregate": [fl.Mean(), fl.Mean()]}}, "two values of aggregate have the same name"),
     ({"axes": {"local.lr": {"a b": 0.1, "a/b": 0.2}}}, "names of local.lr differ only in characters"),
     ({"axes": {"local.lr": [0.1, -1.0]}}, "^-1.0: local.lr = -1.0 is not allowed"),
-    ({"axes": {"attack": {"one": fl.SignFlip(liars=(4,))}}}, "^one: attack.malicious = 4 is not a valid client ID"),
+    ({"axes": {"attack": {"one": fl.SignFlip(malicious=(4,))}}}, "^one: attack.malicious = 4 is not a valid client ID"),
     ({"axes": [fl.Mean()]}, "must map fields"),
     ({"axes": {"aggregate": "median"}}, "aggregate = 'median' must be a list of values"),
     ({"axes": {"method": ["fedprocks"]}}, "did you mean FedProx"),
@@ -291,20 +292,6 @@ def test_pdflatex_prints_any_name_as_it_is(tmp_path):
     done = subprocess.run(["pdflatex", "-interaction=nonstopmode", "-halt-on-error", "paper.tex"], cwd=tmp_path,
                           capture_output=True, text=True, errors="replace")
     assert done.returncode == 0, done.stdout[-1000:]
-
-
-@pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:.*continues as an earlier version stored it")
-def test_a_sweep_from_before_name_independent_splits_keeps_its_split(tmp_path):
-    task = fl.from_arrays([[i / 40] for i in range(40)], [0, 1] * 20, name="named")
-    e = fl.Experiment(task=task, partition=fl.IID(clients=2), rounds=1)
-    fl.sweep(e.changed(**{"task.stratified": False, "task.scaling_follows_model": False}), {"local.lr": [0.1]},
-             seeds=1, out=tmp_path)
-    spec = next(tmp_path.rglob("spec.json"))
-    spec.write_text(spec.read_text().replace('"split": "",', ""))
-    wider = fl.sweep(e, {"local.lr": [0.1, 0.2]}, seeds=1, out=tmp_path)
-    tasks = [fl.open_run(tmp_path / f).experiment.task for f in wider.data.folder]
-    assert task.stratified and [(each.split, each.stratified) for each in tasks] == [("", False)] * 2
 
 
 @pytest.mark.slow

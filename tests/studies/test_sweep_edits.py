@@ -17,11 +17,11 @@ def test_a_sweep_without_axes_has_one_row_over_its_seeds(tmp_path):
 
 
 def test_an_optimiser_that_the_method_cannot_train_with_marks_its_row(tmp_path):
-    e = SETTING.changed(method=fl.Scaffold())
+    e = SETTING.changed(method=fl.SCAFFOLD())
     with pytest.warns(UserWarning, match="SCAFFOLD"):
         results = fl.sweep(e, {"local": [fl.SGD(lr=0.05), fl.Adam()]}, seeds=1, out=tmp_path, workers=1)
     methods = [fl.open_run(tmp_path / folder).experiment.method for folder in results.data.folder]
-    assert methods == [fl.Scaffold(), fl.FedAvg()]
+    assert methods == [fl.SCAFFOLD(), fl.FedAvg()]
     assert [*results.marks] == ["adam"]
 
 
@@ -33,5 +33,5 @@ def test_a_plain_optimiser_beside_a_method_on_one_axis_stays_plain(own):
 
 def test_a_method_that_keeps_its_own_part_against_an_axis_is_marked():
     with pytest.warns(UserWarning, match="FedAdam"):
-        grid = Grid.of(SETTING, {"method": [fl.FedAvg(), fl.FedAdam()], "server": [fl.Apply()]})
+        grid = Grid.of(SETTING, {"method": [fl.FedAvg(), fl.FedAdam()], "server": [fl.ServerSGD()]})
     assert [bool(marks) for marks in grid.marks.values()] == [False, True]

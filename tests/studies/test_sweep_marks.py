@@ -37,7 +37,7 @@ def marks(base, methods, **axes):
     ({"attack": fl.SignFlip()}, fl.Centralised(), "attack"),
     ({}, "dp-fedavg", "privacy"), ({}, "lora", "model"), ({}, Empty(lr=1), "rate"),
     ({"local": fl.Adam()}, fl.PFedMe(), "optimiser"), ({}, fl.recipe("fedkseed").method, "optimiser"),
-    ({}, {"method": fl.FedProx(), "rounds": 2}, "rounds"), ({"encode": "secure_sum"}, "qsgd", "Secure")])
+    ({}, {"method": fl.FedProx(), "rounds": 2}, "rounds")])
 def test_only_the_row_that_departs_is_marked(changes, method, said):
     with pytest.warns(UserWarning, match="Other"):
         found = marks(BASE.changed(**changes), {"FedAvg": "fedavg", "Empty": Empty(), "Other": method})
@@ -62,12 +62,15 @@ def test_a_part_is_shared_through_an_axis_and_a_row_with_its_own_is_marked():
 
 
 @pytest.mark.parametrize("method", [fl.FedLC(), OwnLoop(), "fedrep", "fedkseed"])
-def test_lost_privacy_is_refused_beside_named_methods_and_marked_in_an_older_sweep(method):
-    with pytest.raises(fl.BadInput, match="DP-SGD"):
-        marks(PRIVATE, [fl.FedAvg(), method])
-    with pytest.warns(UserWarning, match="Other runs without DP-SGD"):
-        grid = Grid.of(PRIVATE, {"method": {"FedAvg": "fedavg", "Other": method}})
-    assert [cell.is_private for cell in grid.cells.values()] == [True, False] and not grid.found([]).private
+def test_lost_privacy_is_refused(method):
+    for baseline in (fl.FedAvg(), "fedavg"):
+        with pytest.raises(fl.BadInput, match="DP-SGD"):
+            marks(PRIVATE, [baseline, method])
+
+
+def test_lost_secure_aggregation_is_refused():
+    with pytest.raises(fl.BadInput, match="Secure"):
+        marks(BASE.changed(encode="secure_aggregation"), ["fedavg", "qsgd"])
 
 
 def test_a_row_may_ask_to_be_without_privacy():
@@ -76,10 +79,10 @@ def test_a_row_may_ask_to_be_without_privacy():
 
 
 def test_a_recipe_that_is_base_and_row_keeps_what_defines_it_to_itself():
-    base = fl.recipe("dp-fedavg").changed(privatise="gaussian", rounds=1)
-    grid = Grid.of(base, {"method": ["fedavg", "dp-fedavg"]})
-    assert [cell.privatise for cell in grid.cells.values()] == [None, base.privatise]
-    assert [*grid.found([]).marks] == ["FedAvg"] and not marks(base, ["fedavg", "fedprox"])
+    base = fl.recipe("fedsgd").changed(rounds=1)
+    grid = Grid.of(base, {"method": ["fedavg", "fedsgd"]})
+    assert [cell.local.steps for cell in grid.cells.values()] == [None, 1]
+    assert not marks(base, ["fedavg", "fedprox"])
 
 
 @pytest.mark.parametrize("order", [1, -1])
@@ -99,7 +102,7 @@ def test_marks_from_before_and_during_training_reach_every_output(tmp_path, orde
 
 @pytest.mark.parametrize("changes, shown", [
     ({"precision": "float64"}, "float64"), ({"evaluate.patience": 17}, "17"), ({"evaluate.validation": 0.45}, "0.45"),
-    ({"schedule.sampler": fl.Poisson(q=0.65)}, "0.65"), ({"local": fl.PrivateSGD(epsilon=7.5)}, "7.5")])
+    ({"schedule.sampler": fl.PoissonSampler(q=0.65)}, "0.65"), ({"local": fl.PrivateSGD(epsilon=7.5)}, "7.5")])
 def test_the_caption_states_every_value_of_the_setting_unless_an_axis_varies_it(changes, shown):
     e = BASE.changed(**changes)
     assert shown in shared_setting(e, ["method"]) and shown not in shared_setting(e, ["method", *changes])

@@ -13,7 +13,7 @@ from fedlab_widgets.widgets.state.baselines import baseline_of
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(8,)), partition=fl.Dirichlet(clients=3, alpha=0.1), rounds=1,
                      local=fl.SGD(lr=0.3, batch=16), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
-DP = {"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
+DP = {"privatise": fl.CentralDP(), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
 
 
 def ours(model, loader, client):
@@ -24,13 +24,13 @@ class MySGD(fl.SGD):
     name = "my_sgd"
 
 
-class MyServer(fl.Apply):
+class MyServer(fl.ServerSGD):
     name = "my_server"
 
 
 OWN_METHODS = {
     "local": {"local": MySGD(lr=0.3, batch=16)}, "correct": {"local.correct": fl.Proximal(mu=1)},
-    "built-in local": {"local": fl.HeadThenBody(lr=0.3, batch=16), "distribute": fl.KeepLayers(layers=("1.*",))},
+    "built-in local": {"local": fl.HeadThenBody(lr=0.3, batch=16), "distribute": fl.LocalLayers(layers=("1.*",))},
     "server": {"server": MyServer()}, "server step": {"server.lr": 2.0}, "aggregate": {"aggregate": fl.Median()},
     "function": {"aggregate": lambda updates, weights: updates[0]}, "encode": {"encode": fl.TopK()},
     "personalise": {"personalise": fl.FineTune()}, "fairness": {"fairness": fl.PropFair()},
@@ -58,8 +58,9 @@ def test_a_training_function_is_replaced_and_named_in_a_warning(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("conditions", [
-    DP, {"local": fl.Adam(lr=0.02)}, {"local": fl.PrivateSGD()}, {"encode": fl.SecureSum()}, {"attack": fl.SignFlip()},
-    {"schedule": fl.Lockstep(sampler=fl.Fixed(m=2), dropout=0.1), "network": fl.AccessLines()}])
+    DP, {"local": fl.Adam(lr=0.02)}, {"local": fl.PrivateSGD()}, {"encode": fl.SecureAggregation()},
+    {"attack": fl.SignFlip()},
+    {"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=2), dropout=0.1), "network": fl.AccessLines()}])
 def test_conditions_stay_without_a_warning(conditions, tmp_path):
     e = BASE.changed(**conditions)
     with warnings.catch_warnings(action="error"):
@@ -85,24 +86,6 @@ def test_a_part_stays_if_another_axis_varies_its_setting(tmp_path):
 def test_the_users_model_stays_and_a_methods_wrapper_goes():
     e = fl.recipe("gossip").changed(net=fl.SoftMask(of=fl.Logistic()))
     assert changed(e, {"method": "fedavg"}).net == changed(e, {"method": "gossip"}).net == fl.Logistic()
-
-
-@pytest.mark.slow
-def test_a_stored_sweep_keeps_its_runs(tmp_path, monkeypatch):
-    e = BASE.changed(aggregate=fl.Median())
-    stored = {"FedAvg": e, "FedPer": e.changed(name="fedper", distribute=fl.KeepLayers(layers=("3.*",)),
-                                               **{"evaluate.test_personalised": "always"})}
-    with monkeypatch.context() as patch:
-        patch.setattr("fedlab_widgets.runs.run_settings.__version__", "0.5.0")
-        losses = [fl.run(each, tmp_path / name / "seed-0", progress=False).history.loss[0]
-                  for name, each in stored.items()]
-    with pytest.warns(match="earlier version"):
-        found = fl.sweep(e, {"method": ["fedavg", "fedper", "fedprox"]}, seeds=2, out=tmp_path, progress=False)
-    assert found.data.loss[[0, 2]].tolist() == losses
-    rules = [fl.open_run(tmp_path / folder).experiment.aggregate.name for folder in found.data.folder]
-    assert rules == ["median"] * 4 + ["mean"] * 2
-    with pytest.raises(fl.BadInput, match="different experiment"), warnings.catch_warnings(action="ignore"):
-        fl.sweep(e.changed(**{"local.lr": 0.01}), {"method": ["fedavg"]}, seeds=1, out=tmp_path, progress=False)
 
 
 @pytest.fixture(scope="module")

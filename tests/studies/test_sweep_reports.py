@@ -16,7 +16,7 @@ from fedlab_widgets.studies.tune import Trial
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Dirichlet(clients=4, alpha=0.1), rounds=1,
                      local=fl.SGD(batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
-EARLY = BASE.changed(rounds=30, schedule=fl.Lockstep(sampler=fl.Fixed(m=1)),
+EARLY = BASE.changed(rounds=30, schedule=fl.Synchronous(sampler=fl.UniformSampler(m=1)),
                      **{"evaluate.patience": 2, "evaluate.monitor": "mean_client", "local.lr": 1.0})
 
 

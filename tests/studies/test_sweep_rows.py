@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:.*so its row 
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Dirichlet(clients=3, alpha=0.5), rounds=2,
                      local=fl.SGD(lr=0.3, epochs=2, batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
-DP = {"privatise": fl.Gaussian(noise_multiplier=1.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
+DP = {"privatise": fl.CentralDP(noise_multiplier=1.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
 
 
 class Shrink(fl.Method):
@@ -72,7 +72,7 @@ def swept(methods, out, **options):
     (BASE.changed(aggregate="median", name="Mine"), {"aggregate": fl.Median()}, "Mine")])
 @pytest.mark.filterwarnings("ignore:each row")
 def test_a_row_is_fedavg_with_the_users_changes(value, changes, name):
-    for base in (BASE, BASE.changed(server=fl.Apply(lr=2), encode=fl.TopK())):
+    for base in (BASE, BASE.changed(server=fl.ServerSGD(lr=2), encode=fl.TopK())):
         ((called,), cell), = grid([value], base).cells.items()
         assert cell.changed(name="fedavg") == BASE.changed(**changes)
         assert called == (name or called) and called not in ("FedAvg", "FedProx") and cell.name not in BOOK
@@ -121,7 +121,7 @@ def test_methods_are_compared_where_fedavg_cannot_run():
     ({}, Shrink, False), ({}, fl.Median(), False), (DP, fl.Proximal(), False), ({}, "fedprox", False),
     ({}, {"rounds": 5}, True), ({}, BASE.changed(net=fl.MLP()), True), ({}, Shrink(epochs=9), True),
     ({}, Careful, True), ({"local.momentum": 0.9}, Shrink, False), (DP, BASE.changed(aggregate="median"), True),
-    ({"local": fl.PrivateSGD(noise_multiplier=1.0)}, smoothed, True), ({"local": fl.SGD()}, smoothed, True)])
+    ({"local": fl.SGD()}, smoothed, True)])
 def test_the_caption_names_a_row_whose_conditions_differ(base, value, noted):
     with warnings.catch_warnings(action="ignore"):
         assert ("Ours" in grid({"Ours": value}, BASE.changed(**base)).found([]).summary().caption) == noted

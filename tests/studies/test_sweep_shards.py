@@ -97,7 +97,7 @@ def test_unfinished_and_damaged_runs_count_as_missing(whole, tmp_path):
     ({"seeds": 3}, "seeds"), ({"axes": {"method": AXES["method"][::-1]}}, "method"), (TUNE, "tune"),
     ({"axes": {"method": [fl.FedAvg(), fl.FedProx(mu=1)]}}, "mu|method"), ({"axes": {"local.lr": [1]}}, "axes"),
     ({"experiment": BASE.changed(rounds=3)}, "rounds"), ({"experiment": BASE.changed(seed=1)}, "seeds"),
-    ({"experiment": BASE.changed(attack=fl.SignFlip(liars=(0,)))}, "attack")])
+    ({"experiment": BASE.changed(attack=fl.SignFlip(malicious=(0,)))}, "attack")])
 def test_a_shard_that_disagrees_changes_nothing(tmp_path, changes, named):
     sweep(tmp_path, shard=(4, 5))
     before = files(tmp_path)

@@ -2,7 +2,6 @@
 
 import itertools
 import math
-import shutil
 
 import numpy as np
 import pytest
@@ -51,15 +50,13 @@ def test_each_method_and_setting_gets_the_best_candidate_of_an_independent_searc
 
 
 @pytest.mark.slow
-def test_a_new_search_scores_the_last_rounds_and_a_stored_one_the_last(tmp_path):
+def test_a_new_search_scores_the_last_rounds(tmp_path):
     base = BASE.changed(rounds=12)
     curve = fl.run(base.changed(seed=1000, **{"local.lr": 0.1}), tmp_path / "run", progress=False).history.mean_client
     assert curve.iloc[-3:].mean() != curve.iloc[-1]
     new = tuned(tmp_path / "new", rates=[0.1, 1], base=base)
     assert new.trials.validation[0] == pytest.approx(curve.iloc[-3:].mean())
-    (tmp_path / "stored/tuning/trials/FedAvg").mkdir(parents=True)   # where earlier releases have their trials
-    stored = tuned(tmp_path / "stored", rates=[0.1, 1], base=base)
-    assert stored.trials.validation[0] == pytest.approx(curve.iloc[-1])
+
 
 
 @pytest.mark.slow
@@ -135,7 +132,7 @@ def excluding_a_client(flipped, kind):
     inputs = np.where((client == flipped)[:, None], -x[:300], x[:300])
     task = fl.from_arrays(inputs, y[:300], client=client, test=(x[300:], y[300:]))
     changes = {"personalised": {"personalise": fl.FineTune()}, "few evaluated": {"evaluate.clients": 1}}.get(kind, {})
-    return fl.Experiment(task=task, net=fl.Logistic(), schedule=fl.Lockstep(clients=(1, 2))).changed(
+    return fl.Experiment(task=task, net=fl.Logistic(), schedule=fl.Synchronous(clients=(1, 2))).changed(
         rounds=1, **changes)
 
 
@@ -155,19 +152,6 @@ def test_a_client_that_takes_no_part_has_no_say(tmp_path, kind):
         return found
 
     assert scores(0) == scores(None) != scores(1)
-
-
-@pytest.mark.slow
-def test_a_search_of_an_earlier_version_continues_as_it_began_unless_seeds_are_given(tmp_path):
-    (tmp_path / "tuning/trials/FedAvg").mkdir(parents=True)   # so that trials evaluate only their last round
-    tuned(tmp_path, rates=[0.1, 1])
-    shutil.move(tmp_path / "tuning/trials/FedAvg", tmp_path / "tuning")
-    written = {path: path.read_bytes() for path in tmp_path.rglob("events.jsonl")}
-    with pytest.warns(match="tune_seeds"):
-        assert tuned(tmp_path, rates=[0.1, 1], tune_seeds=None).trials.validation_std.isna().all()
-    assert written == {path: path.read_bytes() for path in tmp_path.rglob("events.jsonl")}
-    assert tuned(tmp_path, rates=[0.1, 1], tune_seeds=2).trials.validation_std.notna().all()
-    assert len([*tmp_path.glob("tuning/**/events.jsonl")]) == 4
 
 
 @pytest.mark.slow

@@ -7,9 +7,9 @@ import pytest
 from torch import nn
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.sweep_versions import MIXED
-from fedlab_widgets.studies import sweep_grid
+from fedlab_widgets.stored.sweep_versions import MIXED
 from fedlab_widgets.studies.sweep_calls import EDITED
+from tests.runs.test_older_versions import files_in, with_revision
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 X = np.random.default_rng(0).normal(size=(120, 2)).astype("float32")
@@ -30,38 +30,29 @@ def sweep(tmp_path):
     return partial(fl.sweep, seeds=1, out=tmp_path, workers=1)
 
 
-@pytest.fixture
-def earlier(sweep, monkeypatch):
-    def store(e, axes):
-        with monkeypatch.context() as patch:
-            patch.setattr(sweep_grid, "ready", partial(sweep_grid.ready, revision=7))
-            sweep(unstratified(e), axes)
-    return store
-
-
-def test_earlier_metric_definitions_are_marked_beside_new_ones(sweep, earlier):
-    earlier(setting("f1"), ONE)
-    assert not sweep(setting("f1"), ONE).marks
+def test_earlier_metric_definitions_are_marked_beside_new_ones(sweep):
+    """Version 0.9 added seeds to the sweeps of earlier versions, so a stored sweep may hold both."""
+    path = sweep(setting("f1"), ONE, seeds=2).path
+    assert not fl.open_sweep(path).marks
+    with_revision(path / "FedAvg/seed-0", 7)
+    (path / "FedAvg/results-seed-0.json").unlink()
     with pytest.warns(match=MIXED):
-        found = sweep(setting("f1"), ONE, seeds=2)
-    assert [*map(bool, found.data.marks)] == [True, False]
-    with pytest.warns(match=MIXED):
-        assert MIXED in fl.open_sweep(found.path).summary().caption
+        found = fl.open_sweep(path)
+    assert [*map(bool, found.data.marks)] == [True, False] and MIXED in found.summary().caption
+    with pytest.raises(fl.BadInput, match="fl.open_sweep"):
+        sweep(setting("f1"), ONE, seeds=3)
 
 
-def test_a_new_row_gets_the_stored_clients_unless_others_are_named(sweep, earlier):
-    earlier(setting(partition=fl.Noisy(of=fl.IID())), ONE)
-    for partition, expected in (fl.Noisy(), fl.IID()), (fl.Noisy(of=fl.IID(clients=2)), fl.IID(clients=2)):
-        found = sweep(setting(partition=partition), TWO if expected == fl.IID() else ONE)
-        assert {fl.open_run(found.path / at).experiment.partition.of for at in found.data.folder} == {expected}
-        assert not found.marks
+def test_an_earlier_split_is_marked_beside_a_new_one(sweep):
+    tasks = {"all": unstratified(setting()).task, "fewer": setting(x=X[:, :1]).task}
+    assert [*sweep(setting(), {"task": tasks}).marks] == ["all"]
 
 
-def test_an_earlier_split_is_marked_beside_a_new_one(sweep, earlier):
-    e = setting()
-    earlier(e, {"task": {"all": unstratified(e).task}})
-    with pytest.warns(match=MIXED):
-        assert [*sweep(e, {"task": {"all": e.task, "fewer": setting(x=X[:, :1]).task}}).marks] == ["all"]
+def test_other_settings_are_refused_with_their_difference(sweep, refused):
+    path = sweep(setting(), {"local.lr": [0.1]}).path
+    before = files_in(path)
+    refused(lambda: sweep(setting(server=fl.ServerSGD(lr=0.5)), {"local.lr": [0.1]}), "server.lr", "fl.open_sweep")
+    assert files_in(path) == before
 
 
 def test_rows_from_before_an_edit_of_the_model_are_marked(sweep):

@@ -15,7 +15,7 @@ from ...parts.aggregate import Mean
 from ...parts.correct import ControlVariate, DynamicRegulariser, Proximal
 from ...parts.encode import TopK
 from ...parts.local import SGD
-from ...parts.privatise import Gaussian
+from ...parts.privatise import CentralDP
 from ...runs.preparation import ready
 from .works import work
 
@@ -34,7 +34,7 @@ def variants(name: str, rounds: int) -> dict[str, Experiment]:
         "scaffold": {"aggregate": Mean(weights="uniform"), "local": _corrected(plain, ControlVariate())},
         "feddyn": {"aggregate": Mean(weights="uniform"), "local": _corrected(plain, DynamicRegulariser())},
         "fedprox": {"local": _corrected(plain, Proximal(mu=0.1))},
-        "dp clipping": {"privatise": Gaussian(clip=1.0, noise_multiplier=0.5),
+        "dp clipping": {"privatise": CentralDP(clip=1.0, noise_multiplier=0.5),
                         "aggregate": Mean(weights="uniform", denominator="expected")},
         "top k": {"encode": TopK(fraction=0.1)}}
     if plain.local.momentum:   # its formula wants plain steps

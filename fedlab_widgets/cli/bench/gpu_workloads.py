@@ -127,7 +127,7 @@ class Workload:
             task=fl.from_datasets(data, test=test) if self.lazy else fl.from_arrays(*data, test=test),
             net=self.model(size), partition=fl.IID(clients=size.clients), rounds=rounds,
             local=fl.PrivateSGD(lr=LR, epochs=1, batch=BATCH, clip=1, noise_multiplier=1) if self.private else local,
-            schedule=fl.Lockstep(sampler=fl.Fixed(m=size.cohort)))
+            schedule=fl.Synchronous(sampler=fl.UniformSampler(m=size.cohort)))
 
     def loop(self, size: Size, device: torch.device) -> Iterator[float]:
         """Rounds in plain PyTorch with as many steps and evaluated samples; yields the summed evaluation loss."""

@@ -15,8 +15,8 @@ from ...engine.plan import begin
 from ...experiments.experiment import Experiment
 from ...parts.net.mlp import MLP
 from ...parts.partition.iid import IID
-from ...parts.schedule.lockstep import Lockstep
-from ...parts.schedule.samplers import Fixed
+from ...parts.schedule.lockstep import Synchronous
+from ...parts.schedule.samplers import UniformSampler
 from ...parts.task.array_reader import from_arrays
 from ...runs.preparation import ready
 
@@ -47,7 +47,7 @@ def lines(repeats: int = 3) -> Iterator[str]:
     x = np.random.default_rng(0).normal(size=(30_000, 256)).astype("float32")
     y = x[:, :10].argmax(1)
     fedavg = Experiment(task=from_arrays(x[5000:], y[5000:], test=(x[:5000], y[:5000])), net=MLP(hidden=(200,)),
-                        partition=IID(clients=100), schedule=Lockstep(sampler=Fixed(m=10)))
+                        partition=IID(clients=100), schedule=Synchronous(sampler=UniformSampler(m=10)))
     for method in METHODS:
         e = fedavg.changed(method=method)
         base, default, always = round_times([fedavg, e, e.changed(**{"evaluate.test_personalised": "always"})], repeats)

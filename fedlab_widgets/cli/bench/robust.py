@@ -24,7 +24,7 @@ from torch import Tensor
 
 from ...core.random.seeds import keys
 from ...core.threads import one_thread
-from ...core.types import Cohort, Memory
+from ...core.types import Cohort, PartState
 from ...engine.communication.row_blocks import blocks
 from ...parts.aggregate import (
     Bucketing,
@@ -106,7 +106,7 @@ def ours(rule: Aggregate, rows: Tensor) -> Tensor:
     own = {"sent": torch.zeros_like(rows)} if isinstance(rule, FoolsGold) else {}
     shared = {"last": torch.zeros_like(rows[0])} if isinstance(rule, CentredClipping) else {}
     cohort = Cohort(1, ids, ids, ones, ids * 0, len(ids), 1.0)
-    return rule.combine(_World(len(rows)), total, ones, float(len(rows)), cohort, Memory(own, shared))[0]
+    return rule.combine(_World(len(rows)), total, ones, float(len(rows)), cohort, PartState(own, shared))[0]
 
 
 def made(rows: int = ROWS, columns: int = COLUMNS) -> Tensor:

@@ -22,7 +22,7 @@ from ...parts.evaluate import Accuracy
 from ...parts.local import SGD
 from ...parts.net import CNN, MLP
 from ...parts.partition import Natural, Reuse
-from ...parts.schedule import Fixed, Lockstep
+from ...parts.schedule import Synchronous, UniformSampler
 from ...parts.task.base import Classification
 
 TEST_ROWS, COLUMNS, HELD_OUT = 2000, 104, 5   # one row in five is never trained on
@@ -98,5 +98,5 @@ def work(name: str, rounds: int = 5) -> Experiment:
     images, net, clients, rows, some, batch = WORKS["W3" if name in SWEEP else name]
     partition = Reuse(clients=SWEEP[name], of=Natural()) if name in SWEEP else Natural()
     return Experiment(name=f"bench {name}", task=Made(images=images, clients=clients, rows=rows), net=net,
-                      partition=partition, schedule=Lockstep(sampler=Fixed(m=some)),
+                      partition=partition, schedule=Synchronous(sampler=UniformSampler(m=some)),
                       local=SGD(lr=0.05, batch=batch), rounds=rounds, evaluate=once)

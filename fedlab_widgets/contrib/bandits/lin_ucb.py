@@ -4,7 +4,7 @@ from typing import Any
 import torch
 from pydantic import Field
 
-from ...core.client_table import Table
+from ...core.client_table import ClientTable
 from ...core.messages import Message
 from ...core.notes import PrivacyNote
 from ...core.random import seeds
@@ -12,12 +12,12 @@ from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.spec.secrecy import secret_noise_field
-from ...core.types import Block, Memory, Space, Trained, View
+from ...core.types import Block, PartState, TrainResult, UpdateLayout, View
 from ...parts.fairness.base import sends_statistics
-from ...parts.local.server_step import ServerStep
+from ...parts.local.base import Local
 from ...parts.privatise.clipping import OUTSIDE
 from ...parts.privatise.noise_tree_view import tree
-from ...parts.server.apply import Apply
+from ...parts.server.apply import ServerSGD
 from .linear_bandit import LinearBandit
 from .linear_statistics import LinearStatistics
 from .noise import (
@@ -51,7 +51,7 @@ def silo_regret(plan, state) -> torch.Tensor:
 
 
 @part
-class LinUCB(ServerStep):
+class LinUCB(Local):
     """Federated LinUCB: each silo serves a batch of users and sends its statistics, optionally with noise.
 
     Starting from a `LinearStatistics` model [C, P], each silo serves `batch` users in sequence, with V = G + G_s +
@@ -74,7 +74,7 @@ class LinUCB(ServerStep):
     """
 
     label = "LinUCB"
-    when = "for contextual bandits in several silos, with net = linear_statistics"
+    when = "for contextual bandits in several silos, with net = LinearStatistics"
     only_with = dict.fromkeys(("epsilon", "delta", "bound", "corrected"), ("privacy", "silo", "shuffle", "vector sum"))
 
     batch: int = Field(25, ge=1, le=10_000, description="users per silo between two synchronisations")
@@ -132,39 +132,39 @@ class LinUCB(ServerStep):
         yield Message("update", content="sums of the users' features and rewards")
 
     def gives(self, world):
-        return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
+        return UpdateLayout((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
 
     def init(self, world):
         empty = torch.zeros(levels(world.rounds), world.sent.width, dtype=world.dtype, device=world.device)
-        own = {"nodes": Table(world.clients, empty), "regret": Table(world.clients, empty[0, :1])}
+        own = {"nodes": ClientTable(world.clients, empty), "regret": ClientTable(world.clients, empty[0, :1])}
         if self.privacy == "vector sum":
-            own["users"] = Table(world.clients, empty.new_zeros(world.rounds * self.batch, world.sent.width))
-        return Memory(own, {"server_nodes": empty, "server_syncs": torch.zeros((), dtype=torch.int64)})
+            own["users"] = ClientTable(world.clients, empty.new_zeros(world.rounds * self.batch, world.sent.width))
+        return PartState(own, {"server_nodes": empty, "server_syncs": torch.zeros((), dtype=torch.int64)})
 
     def steps_of(self, sizes, largest):
         return torch.where(sizes > 0, self.batch, 0)
 
     def misfits(self, e):
         if not isinstance(e.task, LinearBandit) or not isinstance(e.net, LinearStatistics):
-            yield Problem("local = lin_ucb needs a bandit task and its statistics",
-                          f"set task to 'linear_bandit' and net to 'linear_statistics' (they are {e.task.name} and "
-                          f"{e.net.name}), or local to 'sgd'", "task")
+            yield Problem("local = LinUCB needs a bandit task and its statistics",
+                          f"set task to 'linear_bandit' and net to 'linear_statistics' (they are {e.task._title} and "
+                          f"{e.net._title}), or local to 'sgd'", "task")
         if self.privacy == "shuffle" and self.epsilon > 1:
             yield Problem(f"local.epsilon = {self.epsilon:g} is too large for amplification by shuffling",
                           "use at most 1, or set local.privacy to 'silo'", "local.epsilon")
-        if e.server != Apply() or not e.aggregate.equal_weights:
-            yield Problem("local = lin_ucb needs plain sums", "set server to 'apply' with lr = 1, and aggregate to one "
-                          "that weights silos equally, such as Mean(weights='uniform')", "aggregate server")
+        if e.server != ServerSGD() or not e.aggregate.equal_weights:
+            yield Problem("local = LinUCB needs plain sums", "set server to 'ServerSGD' with lr = 1, and aggregate to "
+                          "one that weights silos equally, such as Mean(weights='uniform')", "aggregate server")
         for f in e.fairness:
             if sends_statistics(f) and self.privacy != "none":
-                yield Problem(f"fairness = {f.name} makes silos send user statistics that local = lin_ucb does not "
+                yield Problem(f"fairness = {f._title} makes silos send user statistics that local = LinUCB does not "
                               "protect", "remove one of them", "fairness")
 
     def problems_with_data(self, plan):
         world, due = plan.world, plan.experiment.rounds * self.batch
         if plan.participation.rate < 1 or len(world.eligible) < world.clients:
-            yield Problem("local = lin_ucb needs every silo at every synchronisation for its binary tree",
-                          "set schedule to Synchronous() with sampler 'full' and no dropout", "schedule")
+            yield Problem("local = LinUCB needs every silo at every synchronisation for its binary tree",
+                          "set schedule to Synchronous() with sampler 'AllClients' and no dropout", "schedule")
         if (fewest := int(world.shards.train.min())) < due:
             yield Problem(f"local.batch = {self.batch} in {plan.experiment.rounds} rounds needs {due} users, but a "
                           f"silo has only {fewest}",
@@ -174,7 +174,7 @@ class LinUCB(ServerStep):
             yield Problem(f"task.dimension = {world.task.dimension} does not match the data",
                           f"set it to {world.net.dimension}, the number of features per arm", "task.dimension")
         if world.sent.width < world.layout.real.width:
-            yield Problem("local = lin_ucb must send all its statistics", "set distribute to 'broadcast'", "distribute")
+            yield Problem("local = LinUCB must send all its statistics", "set distribute to 'broadcast'", "distribute")
 
     def train(self, world, start, cohort, mine, keys, tamper, stop):
         n, B, d, (x, y) = cohort.round, self.batch, world.net.dimension, users(world, cohort, self.batch, tamper)
@@ -197,7 +197,7 @@ class LinUCB(ServerStep):
                               self.epsilon / levels(world.rounds)**0.5, self.delta, seeds.fold(keys, 1)).to(start)
         else:
             sent = nodes[:, level(n)] + sigma * symmetric(d, seeds.fold(keys, 1), start.dtype)
-        return Trained(start, regret.mean(1).to(start), {"update": sent}, own)
+        return TrainResult(start, regret.mean(1).to(start), {"update": sent}, own)
 
     def settle(self, world, value, memory, share):
         nodes, after = memory.shared["server_nodes"], self.fold(world, value, memory, share).shared["server_nodes"]
@@ -210,7 +210,7 @@ class LinUCB(ServerStep):
     def fold(self, world, value, memory, share):
         n, total = memory.shared["server_syncs"] + 1, value["update"] * (share * world.clients)
         nodes = released(memory.shared["server_nodes"], int(n), total)
-        return Memory(memory.own, {"server_nodes": nodes, "server_syncs": n})
+        return PartState(memory.own, {"server_nodes": nodes, "server_syncs": n})
 
     def remarks(self, plan):
         """Yield the guarantee that the published noise actually gives each user, before the run."""

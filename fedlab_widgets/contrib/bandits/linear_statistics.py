@@ -65,7 +65,7 @@ class LinearStatistics(Net):
 
     def build(self, inputs, outputs):
         if len(inputs) != 2 or inputs[0] != outputs:
-            raise BadInput("net = linear_statistics needs arm features [arms, dimension] with one arm per class "
+            raise BadInput("net = LinearStatistics needs arm features [arms, dimension] with one arm per class "
                            f"({outputs}), but samples have shape {list(inputs)}; set task to 'linear_bandit', or "
                            "choose another model")
         return Statistics(inputs[1], self.ridge)

@@ -300,27 +300,30 @@ class PartialTraining(fl.HoldsOptimiser):
 
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
         yield from super().misfits(e)
-        who = f"local = {self.name}"
+        who = f"local = {type(self).__name__}"
         if len(self.levels) > 32:
             yield fl.Problem(f"local.widths has {len(self.levels)} distinct values, and each is evaluated",
                              "use at most 32", "local.widths")
         if getattr(e.aggregate, "denominator", None) != "cohort" or e.aggregate.name != "mean":
             yield fl.Problem(f"{who} averages each parameter over the clients that hold it, which aggregate = "
-                             f"{e.aggregate.name} does not do with these settings", "set aggregate to fl.Mean()",
+                             f"{type(e.aggregate).__name__} does not do with these settings",
+                             "set aggregate to fl.Mean()",
                              "aggregate")
-        if e.encode.name != "update":
-            yield fl.Problem(f"{who} sends updates of different lengths, which encode = {e.encode.name} does not "
-                             "support", "set encode to 'update'", "encode")
+        if e.encode.name != "uncompressed":
+            yield fl.Problem(f"{who} sends updates of different lengths, which encode = {type(e.encode).__name__} does "
+                             "not support", "set encode to 'Uncompressed'", "encode")
         if e.distribute.name != "broadcast" or e.personalise is not None:
             yield fl.Problem(f"{who} sends each client a slice of the current global model",
                              "set distribute to 'broadcast' and personalise to None", "distribute")
         if e.privatise is not None:
-            yield fl.Problem(f"{who} sends updates of different lengths, and privatise = {e.privatise.name} assumes "
-                             "one length", "remove privatise, or give all clients one small model with local = sgd",
+            yield fl.Problem(f"{who} sends updates of different lengths, and privatise = {type(e.privatise).__name__} "
+                             "assumes one length",
+                             "remove privatise, or give all clients one small model with local = SGD",
                              "privatise")
 
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
-        supernet, net = Supernet.of(plan.world), getattr(plan.experiment.net, "title", plan.experiment.net.name)
+        supernet, net = Supernet.of(plan.world), getattr(plan.experiment.net, "title",
+                                                         type(plan.experiment.net).__name__)
         if self.choices[0] < 1 and not supernet.layers:
             yield fl.Problem(f"net = {net} cannot be narrowed to local.widths = {self.choices[0]:g}: "
                              f"{_reasons(supernet) or 'it has no hidden linear or convolutional layer'}",

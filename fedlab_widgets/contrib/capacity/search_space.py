@@ -106,8 +106,8 @@ class SearchSpace:
         if fixed := {"task", "partition", "net", "seed"} & {name.partition(".")[0] for name in changes}:
             raise BadInput(f"from_scratch needs the supernet's samples and model; leave {min(fixed)} unchanged")
         if e.net.public_rows:
-            raise BadInput(f"net = {e.net.name} sets samples aside, so from_scratch would give clients other samples; "
-                           "train the supernet without pretraining")
+            raise BadInput(f"net = {e.net._title} sets samples aside, so from_scratch would give clients other "
+                           "samples; train the supernet without pretraining")
         optimiser = self._local.optimiser_in_force
         if self._local.lr_decay < 1:
             optimiser = optimiser.with_settings(schedule="exponential", lr_decay=self._local.lr_decay)

@@ -27,8 +27,8 @@ def partial_training(run: StoredRun) -> PartialTraining:
     """The run's local training. Raises BadInput unless it trains sub-models."""
     local = run.experiment.local
     if not isinstance(local, PartialTraining):
-        raise BadInput(f"this run has local = {local.name}, which trains no sub-models; use run.model(), or train with "
-                       "the recipe 'fjord' or 'heterofl'")
+        raise BadInput(f"this run has local = {local._title}, which trains no sub-models; use run.model(), or train "
+                       "with the recipe 'fjord' or 'heterofl'")
     return local
 
 

@@ -48,7 +48,7 @@ class Mixed(nn.Module):
         self.net = net
         trained = {name: weight for name, weight in net.named_parameters() if weight.requires_grad}
         if any(map(nn.parameter.is_lazy, trained.values())):
-            raise fl.BadInput("net = supernet_mixture cannot copy lazy layers; call the model on one batch first")
+            raise fl.BadInput("net = SupernetMixture cannot copy lazy layers; call the model on one batch first")
         layers = {name: {kind: trained[key] for kind in ("weight", "bias")
                          if (key := f"{name}.{kind}".lstrip(".")) in trained}
                   for name, layer in net.named_modules() if isinstance(layer, MIXED_LAYERS)}

@@ -2,7 +2,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from functools import partial
 from math import gcd
 from typing import TYPE_CHECKING, Any
 
@@ -10,22 +9,30 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
-from ...core.messages import SHARED_STATE, UPDATE, Message, itemised
+from ...core.messages import SHARED_STATE, UPDATE, Itemised, Message, RunInfo, itemised, nbytes
 from ...core.random import seeds
+from ...core.round_state import RoundContext
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.stages import Order, Point, Stage
+from ...core.stages import Point, Stage, StageOrder
 from ...core.text import listed
-from ...core.types import Block, Cohort, Interrupted, Memory, Space, State, Stop, Table, Tamper, Trained, View
-from ...core.world import World
-from ...parts.local.base import POLL
-from ...parts.local.batches import batches
-from ...parts.local.server_step import ServerStep
-from ...parts.local.transfer_stages import (
-    expected_downloads,
-    record_downloads,
+from ...core.types import (
+    Block,
+    ClientTable,
+    Cohort,
+    Interrupted,
+    PartState,
+    RunState,
+    Stop,
+    Tamper,
+    TrainResult,
+    UpdateLayout,
+    View,
 )
-from ...parts.server.apply import Apply
+from ...core.world import World
+from ...parts.local.base import POLL, Local
+from ...parts.local.batches import batches
+from ...parts.server.apply import ServerSGD
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
@@ -36,7 +43,7 @@ OLD = 5     # mean age of slopes, in rounds, beyond which there is a remark
 
 
 @part
-class AnchorSampling(ServerStep):
+class AnchorSampling(Local):
     """Anchor clients compute gradients, and miner clients take steps along the mean of those gradients (FedAMD).
 
     An anchor computes its gradient v_i [D] at the global model on a large batch and takes no step. A miner starts with
@@ -71,17 +78,17 @@ class AnchorSampling(ServerStep):
         None, ge=1, le=1_000_000,
         description="batch size of an anchor's gradient; if empty, all of the client's samples")
 
-    def gives(self, world: World) -> Space:
-        return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
+    def gives(self, world: World) -> UpdateLayout:
+        return UpdateLayout((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
 
-    def meant(self, world: World) -> Space:
+    def meant(self, world: World) -> UpdateLayout:
         update, = self.gives(world).blocks
-        return Space((update, replace(update, name="change of slope"), Block("miners", 1, weighted=True),
+        return UpdateLayout((update, replace(update, name="change of slope"), Block("miners", 1, weighted=True),
                       Block("new anchors", 1)))
 
-    def init(self, world: World) -> Memory:
+    def init(self, world: World) -> PartState:
         zero = torch.zeros(world.sent.width, dtype=world.dtype, device=world.device)
-        return Memory({"slope": Table(world.clients, zero), "measured": Table(world.clients, zero[:1])},
+        return PartState({"slope": ClientTable(world.clients, zero), "measured": ClientTable(world.clients, zero[:1])},
                       {"slope": zero, "server known": zero[:1]})   # known: the share of all clients that v is a mean of
 
     def steps_of(self, sizes: Tensor, largest: int) -> Tensor:
@@ -94,19 +101,30 @@ class AnchorSampling(ServerStep):
         return seeds.uniforms(world.keys("anchors", round, ids), 1)[:, 0] < self.anchors
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
-        yield from super().stages(e)
-        yield Stage(Point.COHORT, partial(record_downloads, self), Order.LAST)
+        yield Stage(Point.COHORT, self._record_downloads, StageOrder.LAST)
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield Message(UPDATE, content="the model update, or the change of the client's gradient")
-        yield Message(SHARED_STATE, "down", "the mean gradient", partial(expected_downloads, self), exact=False)
+        yield Message(SHARED_STATE, "down", "the mean gradient", self._expected_downloads, exact=False)
 
-    def listening(self, world: World, cohort: Cohort) -> int:
+    def _record_downloads(self, cohort: Cohort, ctx: RoundContext) -> Cohort:
+        count, size = self._miners(ctx.world, cohort), nbytes(ctx.state.memory.sent)
+        total = itemised(count.ids, count.sizes * size) if isinstance(count, Itemised) else count * size
+        ctx.transfers.record(SHARED_STATE, total)
+        return cohort
+
+    def _expected_downloads(self, run: RunInfo) -> float:
+        world, ids = run.plan.world, torch.tensor(run.plan.world.eligible)
+        miners = sum(self._miners(world, Cohort(r + 1, ids, ids, ids.double(), ids, len(ids), 0.0))
+                     for r in range(world.rounds))
+        return run.invited * miners / (world.rounds * len(ids)) * nbytes(run.state.memory["local"].sent)
+
+    def _miners(self, world: World, cohort: Cohort) -> int:
         """How many of the sampled clients are miners, who download the mean gradient."""
         return min(itemised(cohort.sampled, ~self.are_anchors(world, cohort.round, cohort.sampled)), cohort.invited)
 
-    def train(self, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor, tamper: Tamper | None,
-              stop: Stop) -> Trained:
+    def train(self, world: World, start: Tensor, cohort: Cohort, mine: PartState, keys: Tensor, tamper: Tamper | None,
+              stop: Stop) -> TrainResult:
         anchor, there = self.are_anchors(world, cohort.round, cohort.ids), cohort.sizes > 0
         end, loss = start.clone(memory_format=torch.contiguous_format), start.new_zeros(len(start))
         slope, measured = mine.own["slope"].clone(), mine.own["measured"].clone()
@@ -135,7 +153,7 @@ class AnchorSampling(ServerStep):
         end[who] = w
 
         changed = torch.where(anchor[:, None].to(world.device), slope - mine.own["slope"], world.sent.take(end - start))
-        return Trained(end, loss, {"update": changed}, {"slope": slope, "measured": measured})
+        return TrainResult(end, loss, {"update": changed}, {"slope": slope, "measured": measured})
 
     def _batches(self, world: World, cohort: Cohort, who: Tensor, at_work: Tensor, steps: int, batch: int | None,
                  keys: Tensor, tamper: Tamper | None, stop: Stop) -> Iterator[tuple[Tensor, ...]]:
@@ -152,60 +170,60 @@ class AnchorSampling(ServerStep):
                 x, y = shards.gather(rows)
                 yield *((x, y) if tamper is None else tamper(x, y, who)), share, alive[:, None]
 
-    def replay(self, world: World, rows: Tensor, cohort: Cohort, memory: Memory) -> Tensor:
+    def replay(self, world: World, rows: Tensor, cohort: Cohort, memory: PartState) -> Tensor:
         there = (cohort.sizes > 0).to(world.device)[:, None]
         anchor = self.are_anchors(world, cohort.round, cohort.ids).to(world.device)[:, None]
         new = memory.own["measured"].gather(cohort.ids) == 0
         return torch.cat([torch.where(anchor, 0, rows), torch.where(anchor, rows, 0), (there & ~anchor).to(rows),
                           (there & anchor & new).to(rows)], dim=1)
 
-    def settle(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> dict[str, Tensor]:
+    def settle(self, world: World, value: dict[str, Tensor], memory: PartState, share: float) -> dict[str, Tensor]:
         miners = value["miners"]   # their share of those who came; without any the model stays where it is
         return value | {"update": torch.where(miners > 0, value["update"] / miners, 0)}
 
-    def fold(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> Memory:
+    def fold(self, world: World, value: dict[str, Tensor], memory: PartState, share: float) -> PartState:
         old = memory.shared["server known"]
         known = old + share * value["new anchors"]
         total = memory.shared["slope"] * old + share * value["change of slope"]
-        return Memory(memory.own, {"slope": torch.where(known > 0, total / known, 0), "server known": known})
+        return PartState(memory.own, {"slope": torch.where(known > 0, total / known, 0), "server known": known})
 
     def misfits(self, e: Any) -> Iterator[str]:
-        says = "local = anchor_sampling "
+        says = "local = AnchorSampling "
         if not e.schedule.in_step:
             yield Problem(f"{says}needs all clients of a round to start from the same model, but schedule = "
-                          f"{e.schedule.name} is asynchronous", "set schedule to 'lockstep'", "schedule")
+                          f"{e.schedule._title} is asynchronous", "set schedule to 'Synchronous'", "schedule")
         if e.own_models:
             other = e.personalise or e.distribute
-            yield Problem(f"{says}computes gradients at the global model, but {other.slot} = {other.name} gives "
+            yield Problem(f"{says}computes gradients at the global model, but {other.slot} = {other._title} gives "
                           "clients their own models", "remove it, or set local to 'sgd'")
         if not e.aggregate.equal_weights:
-            yield Problem(f"{says}needs an unweighted mean of the gradients, but aggregate = {e.aggregate.name} "
+            yield Problem(f"{says}needs an unweighted mean of the gradients, but aggregate = {e.aggregate._title} "
                           "weights the clients", "set aggregate to 'mean' and aggregate.weights to 'uniform'",
                           "aggregate")
         elif self.anchors is not None and not e.aggregate.folds:
             yield Problem(f"{says}with anchors = {self.anchors:g} sends gradients and updates in the same round, and "
-                          f"aggregate = {e.aggregate.name} would compare them",
+                          f"aggregate = {e.aggregate._title} would compare them",
                           "set aggregate to 'mean', or set local.every instead of local.anchors", "aggregate")
-        if not isinstance(e.server, Apply):
-            yield Problem(f"{says}leaves the model unchanged in rounds without miners, but server = {e.server.name} "
-                          "would keep moving it", "set server to 'apply'", "server")
+        if not isinstance(e.server, ServerSGD):
+            yield Problem(f"{says}leaves the model unchanged in rounds without miners, but server = {e.server._title} "
+                          "would keep moving it", "set server to 'ServerSGD'", "server")
         if e.privatise is not None:
-            yield Problem(f"{says}sends gradients and updates, but privatise = {e.privatise.name} has one clipping "
+            yield Problem(f"{says}sends gradients and updates, but privatise = {e.privatise._title} has one clipping "
                           "norm for both", "remove one of them", "privatise")
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
         encode, sampler = plan.experiment.encode, getattr(plan.experiment.schedule, "sampler", None)
         again = 1   # rounds until a client comes again, where that is certain
-        if sampler is not None and sampler.name == "in_turn":
+        if sampler is not None and sampler.name == "round_robin":
             again = -(-len(plan.world.eligible) // sampler.size)
         if self.every and gcd(self.every, again) > 1:
-            yield Problem(f"local = anchor_sampling has anchors once in {self.every} rounds, so with schedule.sampler "
+            yield Problem(f"local = AnchorSampling has anchors once in {self.every} rounds, so with schedule.sampler "
                           "= in_turn some clients would never be anchors",
-                          f"set schedule.sampler to 'fixed', or local.every to a number coprime to {again}, the "
-                          "length of the sampler's cycle", "schedule.sampler")
+                          f"set schedule.sampler to 'UniformSampler', or local.every to a number coprime to {again}, "
+                          "the length of the sampler's cycle", "schedule.sampler")
         if "residual" in encode.init(plan.world, plan.space).own:
-            yield Problem("local = anchor_sampling alternates between sending gradients and updates, and the error "
-                          f"feedback of encode = {encode.name} would mix them", "set encode.feedback to false",
+            yield Problem("local = AnchorSampling alternates between sending gradients and updates, and the error "
+                          f"feedback of encode = {encode._title} would mix them", "set encode.feedback to false",
                           "encode.feedback")
 
     def remarks(self, plan: Plan) -> Iterator[str]:
@@ -214,7 +232,7 @@ class AnchorSampling(ServerStep):
                    "gradients can make training diverge. If so, reduce local.lr, or set local.every = 2 instead of "
                    "local.anchors")
 
-    def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         """Show each client's role in the round and the age of the stored gradients."""
         table, anchor = state.memory["local"].own["measured"], self.are_anchors(plan.world, state.round, cohort.ids)
         found = {"anchors and miners": View(

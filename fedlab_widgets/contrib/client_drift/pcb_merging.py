@@ -12,7 +12,7 @@ from torch import Tensor
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.text import listed
-from ...core.types import Cohort, Memory, Space, State, View
+from ...core.types import Cohort, PartState, RunState, UpdateLayout, View
 from ...core.world import World
 from ...parts.aggregate import byzantine_tolerance, row_math
 from ...parts.aggregate.base import Aggregate
@@ -53,15 +53,15 @@ class PcbMerging(Aggregate):
     def equal_weights(self) -> bool:
         return False   # who counts how much is another matter for each weight of the model
 
-    def init(self, world: World, space: Space) -> Memory:
-        return Memory(shared={"speakers": torch.zeros(3, dtype=world.dtype, device=world.device)})
+    def init(self, world: World, space: UpdateLayout) -> PartState:
+        return PartState(shared={"speakers": torch.zeros(3, dtype=world.dtype, device=world.device)})
 
     def combine(self, world: World, total: list[Tensor], weights: Tensor, expected: float, cohort: Cohort,
-                mine: Memory) -> tuple[Tensor, Memory]:
+                mine: PartState) -> tuple[Tensor, PartState]:
         merged, say = self._merge(total, weights)
         speakers = (say > 0).sum(0)   # of each weight
         shares = [(speakers == 0), (speakers == 1), (speakers > 1)]
-        return merged, Memory(mine.own, {"speakers": torch.stack([some.to(merged).mean() for some in shares])})
+        return merged, PartState(mine.own, {"speakers": torch.stack([some.to(merged).mean() for some in shares])})
 
     def finish(self, total: list[Tensor], weights: Tensor, expected: float) -> Tensor:
         return self._merge(total, weights)[0]
@@ -80,18 +80,18 @@ class PcbMerging(Aggregate):
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
         if beside := [block.name for block in plan.meant.blocks[1:]]:
-            yield Problem(f"aggregate: {self.name} compares the magnitudes of parameter changes, but local = "
-                          f"{plan.experiment.local.name} also sends {listed(beside)}",
-                          "remove the correction that sends it, or choose aggregate = mean", "local")
+            yield Problem(f"aggregate: {self._title} compares the magnitudes of parameter changes, but local = "
+                          f"{plan.experiment.local._title} also sends {listed(beside)}",
+                          "remove the correction that sends it, or choose aggregate = Mean", "local")
 
     def remarks(self, plan: Plan) -> Iterator[str]:
         coming, _ = byzantine_tolerance.coming(plan)
         if coming > MANY:
-            yield (f"aggregate: {self.name} uses fewer parameters of each client as more clients participate, and "
+            yield (f"aggregate: {self._title} uses fewer parameters of each client as more clients participate, and "
                    f"{coming:,.0f} participate per round. On digits it learned faster than the mean with 10 clients, "
                    "but not with 70. Sample fewer clients, for example with clients_per_round")
 
-    def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         """Plot the fractions of parameters with no, one or several contributing clients."""
         found = state.memory["aggregate"].shared.get("speakers")
         return {} if found is None or not len(cohort) else {"speakers": View(

@@ -5,8 +5,8 @@ from ...parts.aggregate.mean import Mean
 from ...parts.local.sgd import SGD
 from ...parts.net.mlp import MLP
 from ...parts.partition.shards import Shards
-from ...parts.schedule.lockstep import Lockstep
-from ...parts.schedule.samplers import Fixed
+from ...parts.schedule.lockstep import Synchronous
+from ...parts.schedule.samplers import UniformSampler
 from ...parts.task.benchmarks.shipped import Digits
 from .anchor_sampling import AnchorSampling
 from .pcb_merging import PcbMerging
@@ -26,7 +26,7 @@ enter(
 
 WU = "Wu et al. (2023a)"
 HALF_COME = {"task": Digits(), "partition": Shards(clients=20, shards=2), "net": MLP(hidden=(64,)),
-             "schedule": Lockstep(sampler=Fixed(m=10)), "aggregate": Mean(weights="uniform"), "rounds": 80}
+             "schedule": Synchronous(sampler=UniformSampler(m=10)), "aggregate": Mean(weights="uniform"), "rounds": 80}
 
 NO_FIRST_PASS = "Clients do not all compute a gradient before round 1: the cached mean covers those that have."
 enter(

@@ -13,7 +13,7 @@ from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.text import listed
-from ...core.types import Cohort, Memory, State, View
+from ...core.types import Cohort, PartState, RunState, View
 from ...core.world import World
 from ...parts.no_effect import no_effect
 from ...parts.schedule.base import Schedule
@@ -83,28 +83,28 @@ class Election(Schedule):
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield Message(SELECTION, content="timings and rankings of other clients",
-                      expected=lambda run: self.overhead(run.plan.world.clients))
+                      expected=lambda run: self._selection_bytes(run.plan.world.clients))
         yield GROUP
 
-    def overhead(self, clients: int) -> int:
+    def _selection_bytes(self, clients: int) -> int:
         clients = len(training_clients(clients, self.unseen))
         return min(self.voters, clients) * (2 * PING * (clients - 1) + PLACE * clients)
 
     def _candidates(self, world: World) -> Tensor:
         return may_train(world.clients, self.unseen).nonzero()[:, 0]
 
-    def init(self, world: World) -> Memory:
-        return Memory(shared={"server group": majority_group(world)[self._candidates(world)]})
+    def init(self, world: World) -> PartState:
+        return PartState(shared={"server group": majority_group(world)[self._candidates(world)]})
 
-    def next(self, world: World, state: State) -> tuple[Cohort, Memory]:
+    def next(self, world: World, state: RunState) -> tuple[Cohort, PartState]:
         round, mine = state.round + 1, state.memory["schedule"]
         ids = self._candidates(world)[self._vote(world, round, mine, self.bias, self.quotas)[1]]
         cohort = Cohort(round, ids, world.shards.train[ids], torch.ones(len(ids), dtype=torch.float64),
                         torch.full_like(ids, state.round), len(ids), state.time + longest(world, self, ids),
-                        asked=ids, overhead=self.overhead(world.clients), work=work(world, self, ids))
+                        asked=ids, overhead=self._selection_bytes(world.clients), work=work(world, self, ids))
         return cohort, mine
 
-    def _vote(self, world: World, round: int, mine: Memory, bias: float, quotas: Any) -> tuple[Tensor, Tensor]:
+    def _vote(self, world: World, round: int, mine: PartState, bias: float, quotas: Any) -> tuple[Tensor, Tensor]:
         """The places [V, N] that the voters of a round give all candidates, and the positions of those chosen."""
         N, group = len(ids := self._candidates(world)), mine.shared["server group"]
         voters = world.keys("timing", round, seeds.subset(world.keys("voters", round, 0), N, min(self.voters, N)))
@@ -128,7 +128,7 @@ class Election(Schedule):
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
         world = plan.world
         if world.clients > MOST:
-            yield Problem(f"schedule = election has voters rank all clients, and {world.clients:,} are too many",
+            yield Problem(f"schedule = Election has voters rank all clients, and {world.clients:,} are too many",
                           f"use at most {MOST:,}")
             return
         group = majority_group(world)[self._candidates(world)]
@@ -149,10 +149,10 @@ class Election(Schedule):
             yield no_effect(self, f"with size = {self.size}, which elects every client",
                             "lower schedule.size, or use more clients", {".size": (plan.world.clients + 1) // 2})
         if len(majority_group(plan.world).unique()) == 1:
-            yield ("schedule = election: all clients belong to one group, so bias and quotas have no effect; to study "
-                   "them, partition the samples by group (partition = by_group)")
+            yield ("schedule = Election: all clients belong to one group, so bias and quotas have no effect; to study "
+                   "them, partition the samples by group (partition = ByGroup)")
 
-    def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         world, mine = plan.world, state.memory["schedule"]
         fair, best = self._vote(world, cohort.round, mine, 0.0, 0.0)
         low = self._underrated(world, mine.shared["server group"])

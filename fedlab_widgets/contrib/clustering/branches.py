@@ -50,15 +50,15 @@ class Branches(Net):
     def build(self, inputs, outputs):
         nets = [self.of.build(inputs, outputs) for _ in range(self.k)]
         if not all(p.requires_grad for p in nets[0].parameters()):
-            raise BadInput(f"net = branches cannot copy {self.of.name}, which has frozen weights; make all of them "
+            raise BadInput(f"net = Branches cannot copy {self.of._title}, which has frozen weights; make all of them "
                            "trainable")
         return Fork(nets)
 
     def remarks(self, plan):
         """Warn if the local training never chooses a branch."""
         if not getattr(plan.experiment.local, "chooses", False):
-            yield (f"net = branches has {self.k} branches, and local = {plan.experiment.local.name} never chooses one: "
-                   "all clients train the first. Set local to 'least_loss'")
+            yield (f"net = Branches has {self.k} branches, and local = {plan.experiment.local._title} never chooses "
+                   "one: all clients train the first. Set local to 'least_loss'")
 
     def phrase(self):
         return f"{self.k} branches, each {self.of.phrase()}, of which a client uses one"
@@ -76,12 +76,12 @@ def unfit(part, plan) -> Iterator[str]:
         return
     each = shapes[:len(shapes) // k]
     if not each or shapes != each * k:
-        yield Problem(f"{part.slot} = {part.name} needs each client's choice of branch to stay local, and the same "
+        yield Problem(f"{part.slot} = {part._title} needs each client's choice of branch to stay local, and the same "
                       "layers of every branch to be transmitted", "set distribute to LocalLayers(layers=(\"choice\",))",
                       "distribute")
     if len(plan.space.blocks) > 1:
         more = ", ".join(b.name for b in plan.space.blocks[1:])
-        yield Problem(f"{part.slot} = {part.name} splits updates into branches, but local also sends {more}",
+        yield Problem(f"{part.slot} = {part._title} splits updates into branches, but local also sends {more}",
                       "remove the correction from local.correct")
 
 

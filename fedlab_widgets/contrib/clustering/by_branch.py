@@ -67,11 +67,11 @@ class ByBranch(Aggregate):
         world, space, k = plan.world, plan.space, count(plan.world)
         memory = self.then.init(world, space)
         if (memory.own or memory.shared) and k > 1 or knows_clients(self.then):
-            yield Problem(f"aggregate: by_branch applies {self.then.name} to each branch separately, but it keeps "
+            yield Problem(f"aggregate: by_branch applies {self.then._title} to each branch separately, but it keeps "
                           "state or must know which client sent each update", "choose another aggregator for then")
         if k > 1 and space.width and not self._told_apart(plan, k):
-            yield Problem(f"encode = {plan.experiment.encode.name} spreads one branch's update over all branches, so "
-                          "aggregate = by_branch cannot tell which was trained",
+            yield Problem(f"encode = {plan.experiment.encode._title} spreads one branch's update over all branches, so "
+                          "aggregate = ByBranch cannot tell which was trained",
                           f"set encode to OneBranch(branches={k})", "encode")
 
     def _told_apart(self, plan, k: int) -> bool:

@@ -3,7 +3,7 @@
 from typing import Any
 
 from ...experiments.methods.algorithm import Algorithm, argument
-from ...parts.distribute.keep_layers import KeepLayers
+from ...parts.distribute.keep_layers import LocalLayers
 from .branches import Branches
 from .by_branch import ByBranch
 from .least_loss import LeastLoss
@@ -20,5 +20,5 @@ class IFCA(Algorithm):
     k: int = argument(Branches, "k", 4)
 
     def defined(self) -> dict[str, Any]:
-        return {"net": Branches(k=self.k), "local": LeastLoss(), "distribute": KeepLayers(layers=("choice",)),
+        return {"net": Branches(k=self.k), "local": LeastLoss(), "distribute": LocalLayers(layers=("choice",)),
                 "encode": OneBranch(branches=self.k), "aggregate": ByBranch()}

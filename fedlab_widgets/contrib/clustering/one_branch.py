@@ -33,7 +33,7 @@ class OneBranch(Encode):
         yield from unfit(self, plan)
         k = count(plan.world)
         if self.branches != k:
-            fix = f"set encode.branches to {k}" if k > 1 else "set encode to 'update', or net to 'branches'"
+            fix = f"set encode.branches to {k}" if k > 1 else "set encode to 'Uncompressed', or net to 'branches'"
             yield Problem(f"encode.branches = {self.branches}, but the model has {k if k > 1 else 'no branches'}", fix,
                           "encode.branches net")
 

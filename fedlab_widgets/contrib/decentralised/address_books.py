@@ -8,7 +8,7 @@ import torch
 from torch import Tensor
 
 from ...core.random import seeds
-from ...core.types import Memory
+from ...core.types import PartState
 from ...core.world import World
 
 ENTRY = 12   # bytes of an entry of a book: who, in which round it was last heard of, how often it has come or gone
@@ -33,8 +33,8 @@ class Books(NamedTuple):
         return cls(shared["server heard"].cpu(), shared["server moves"].cpu())
 
     @property
-    def memory(self) -> Memory:
-        return Memory(shared={"server heard": self.heard, "server moves": self.moves})
+    def memory(self) -> PartState:
+        return PartState(shared={"server heard": self.heard, "server moves": self.moves})
 
     def believed(self, round: int, window: int) -> Tensor:
         """Whom each takes to be there [N, N]."""

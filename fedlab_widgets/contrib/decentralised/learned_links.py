@@ -14,7 +14,7 @@ from ...core.float64 import double
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, State, View
+from ...core.types import Cohort, RunState, View
 from ...parts.topology.base import Topology
 
 if TYPE_CHECKING:
@@ -79,7 +79,7 @@ class LearnedLinks(Topology):
 
     def misfits(self, e: Experiment) -> Iterator[str]:
         if not getattr(e.aggregate, "heeds_scores", False) or e.aggregate.topology != self:
-            yield Problem("topology = learned_links needs an aggregator that stores neighbour scores",
+            yield Problem("topology = LearnedLinks needs an aggregator that stores neighbour scores",
                           "set aggregate to 'gossip' and aggregate.topology to 'learned_links'", "aggregate")
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
@@ -90,7 +90,7 @@ class LearnedLinks(Topology):
                           f"{len(plan.world.eligible)} clients participate per round", fix,
                           "aggregate.topology.neighbours schedule")
 
-    def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         count = min(plan.world.clients, SHOWN)
         heard = state.memory["aggregate"].own["heard"].gather(torch.arange(count))[:, :count]
         return {"heard": View(

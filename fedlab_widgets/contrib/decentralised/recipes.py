@@ -29,7 +29,7 @@ enter(
     differences=("Trust is restricted to neighbours before it is scaled, and histories start from the initial model "
                  "instead of zero."),
     task=Digits(), net=Logistic(), partition=Reuse(clients=40, of=Dirichlet(clients=20, alpha=0.3)),
-    distribute=OwnModels(), attack=Sybils(liars=tuple(range(20, 40))),
+    distribute=OwnModels(), attack=Sybils(malicious=tuple(range(20, 40))),
     aggregate=SybilWall(topology=AttackEdges(of=LINKS, made_up=20)), local=SGD(lr=0.05, epochs=1, batch=16),
     evaluate=Evaluation(readings=(Accuracy(),)), rounds=25,
 )

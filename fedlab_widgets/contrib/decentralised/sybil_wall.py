@@ -14,7 +14,7 @@ from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.text import size
-from ...core.types import Cohort, Combined, Memory, Space, State, Table, View, payload_bytes
+from ...core.types import AggregationResult, ClientTable, Cohort, PartState, RunState, UpdateLayout, View, payload_bytes
 from ...core.world import World
 from ...parts.aggregate.fools_gold import trust
 from ...parts.aggregate.gossip import SHOWN, Gossip, begun
@@ -69,7 +69,7 @@ class SybilWall(Gossip):
     heeds_lengths: ClassVar = True
     by_client: ClassVar = True
     heeds_scores: ClassVar = False
-    certain: ClassVar = False   # who knows nothing new passes nothing on
+    _has_exact_forecast: ClassVar = False   # who knows nothing new passes nothing on
 
     pass_on: bool = Field(
         True,
@@ -78,15 +78,16 @@ class SybilWall(Gossip):
     decay: float = Field(0.8, ge=0, le=10,
                          description="rate at which the probability of forwarding a history decays with distance")
 
-    def init(self, world: World, space: Space) -> Memory:
+    def init(self, world: World, space: UpdateLayout) -> PartState:
         start = begun(world)
         nobody = torch.zeros(world.clients, dtype=torch.int64)
         tables = {"learnt": start.new_zeros(world.clients, len(start)), "round": nobody, "links": nobody,
                   "told_by": nobody, "trust": torch.zeros(min(world.clients, SHOWN), dtype=torch.float64)}
-        return super().init(world, space) | Memory({name: Table(world.clients, fill) for name, fill in tables.items()})
+        return super().init(world, space) | PartState({name: ClientTable(world.clients, fill) for name,
+                                                       fill in tables.items()})
 
     def combine(self, world: World, total: list[Tensor], weights: Tensor, expected: float, cohort: Cohort,
-                mine: Memory) -> tuple[Combined, Memory]:
+                mine: PartState) -> tuple[AggregationResult, PartState]:
         models, ids, N = gathered(total), cohort.ids, world.clients
         edges = among(self._edges(world, cohort.round), N, ids)
         near = torch.zeros(len(ids), N, dtype=torch.bool).index_put((edges[1], ids[edges[0]]), torch.tensor(True))
@@ -99,13 +100,13 @@ class SybilWall(Gossip):
             known, told = passed_on(known, edges, self.decay, cohort, world)
         own = known._asdict() | {"trust": trusted[:, :SHOWN].to(mine.own["trust"])}
         combined = replace(combined, down=told * record_bytes(world), edges=self._used(world, cohort, edges))
-        return combined, memory | Memory(own)
+        return combined, memory | PartState(own)
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield from super().messages(e)
         yield Message(CLIENT_MODEL, "down", "other clients' models, forwarded by neighbours")
 
-    def sends_back(self, world: World) -> int:
+    def _forwarded_bytes(self, world: World) -> int:
         """Return the mean bytes of forwarded histories per client. A client with one neighbour forwards none."""
         links = torch.bincount(self._edges(world, 1)[0])
         return round(int(links[links > 1].sum()) / len(world.eligible) * record_bytes(world)) if self.pass_on else 0
@@ -115,17 +116,17 @@ class SybilWall(Gossip):
         world = plan.world
         need, there = COPIES * world.clients**2 * payload_bytes(world.sent.width, world.dtype), free(world.device)
         if need > there:
-            yield Problem(f"aggregate = sybil_wall stores a model of every client at each of {world.clients:,} "
+            yield Problem(f"aggregate = SybilWall stores a model of every client at each of {world.clients:,} "
                           f"clients, which needs {size(need)} per round, but only {size(there)} of memory is free",
                           "use fewer clients or a smaller model")
 
     def remarks(self, plan: Plan) -> Iterator[str]:
         yield from super().remarks(plan)
         if self.pass_on and not plan.experiment.encode.lossless:
-            yield (f"sybil_wall forwards whole models as histories, which encode = {plan.experiment.encode.name} does "
-                   "not compress; they will dominate the communication cost")
+            yield (f"sybil_wall forwards whole models as histories, which encode = {plan.experiment.encode._title} "
+                   "does not compress; they will dominate the communication cost")
 
-    def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         rows = state.memory["aggregate"].own["trust"].gather(torch.arange(min(plan.world.clients, SHOWN)))
         return super().views(plan, state, cohort) | {"trust": View(
             "matrix", "Trust in neighbours",

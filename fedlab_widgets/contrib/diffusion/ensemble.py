@@ -17,7 +17,7 @@ from torch import Tensor, nn
 from ...core.data.client_data import Shards
 from ...core.float64 import double
 from ...core.random import seeds
-from ...core.types import Cohort, Memory, never
+from ...core.types import Cohort, PartState, never
 from ...core.world import World
 from ...parts.local.adamw import AdamW
 from ...parts.task.benchmarks.points import Points
@@ -90,6 +90,6 @@ def learnt_router(world: World, x: Tensor, owner: Tensor, experts: int, steps: i
     w = 0.1 * seeds.normals(keys[2:3], alone.layout.total, x.dtype)
     for i, (lr, some) in enumerate(((0.02, steps - steps // 4), (0.002, steps // 4))):   # short steps settle it
         w = AdamW(lr=lr, steps=some, batch=BATCH, keep=False).train(
-            alone, w, Cohort(1, first, size, torch.ones(1), first, 1, 0.0), Memory(), seeds.fold(keys[3:], i), None,
+            alone, w, Cohort(1, first, size, torch.ones(1), first, 1, 0.0), PartState(), seeds.fold(keys[3:], i), None,
             never).end
     return lambda x, t: alone.read(w[0], with_time(x, t)).softmax(1)

@@ -18,7 +18,7 @@ def samples(run: StoredRun, seed: int, how: dict[str, Any]) -> Drawn:
     """See `Run.samples`."""
     net = run.experiment.net
     if not isinstance(net, FlowNet):
-        raise BadInput(f"net = {net.name} of this run is not a generative model; run the recipe 'diffusion-experts'")
+        raise BadInput(f"net = {net._title} of this run is not a generative model; run the recipe 'diffusion-experts'")
     if not (isinstance(seed, Integral) and 0 <= seed < 2**32):
         raise BadInput(f"seed = {seed!r} is not allowed: expected an integer from 0 to {2 ** 32 - 1:,}")
     if "hidden" in how:

@@ -11,7 +11,7 @@ from ...core.data.client_data import Data
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, Memory, Stop, Tamper, Trained
+from ...core.types import Cohort, PartState, Stop, Tamper, TrainResult
 from ...core.world import World
 from ...parts.local.adam_loop import Adam
 from ...parts.task.base import Task
@@ -53,13 +53,13 @@ class FlowMatching(Adam):
     McAllister et al. (2025).
     """
 
-    when = "to generate samples, with net = flow_net"
+    when = "to generate samples, with net = FlowNet"
 
-    def init(self, world: World) -> Memory:
+    def init(self, world: World) -> PartState:
         return self.moments(world)
 
-    def train(self, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor, tamper: Tamper | None,
-              stop: Stop) -> Trained:
+    def train(self, world: World, start: Tensor, cohort: Cohort, mine: PartState, keys: Tensor, tamper: Tamper | None,
+              stop: Stop) -> TrainResult:
         step, tickets = count(), seeds.fold(keys, -1).to(world.device)   # from 0 up are the keys of epochs
 
         def with_noise(x: Tensor, y: Tensor, who: Tensor) -> tuple[Tensor, Tensor]:
@@ -71,14 +71,15 @@ class FlowMatching(Adam):
 
         noisy = world.with_net(FlowError(*world.net.children()), world.layout).with_task(WithFlowError(of=world.task))
         end, loss, own = self.walk(noisy, start, mine.own, cohort, keys, with_noise, stop)
-        return Trained(end, loss, own=own)
+        return TrainResult(end, loss, own=own)
 
     def misfits(self, e: Any) -> Iterator[str]:
         if not isinstance(e.net, FlowNet):
-            yield Problem(f"local = flow_matching trains a velocity field, but net = {e.net.name} does not predict one",
+            yield Problem(f"local = FlowMatching trains a velocity field, but net = {e.net._title} does not predict "
+                          "one",
                           "set net to 'flow_net'", "net")
         for probe in e.probe:
-            yield Problem(f"probe = {probe.name} inspects the updates of a classifier, but local = flow_matching "
+            yield Problem(f"probe = {probe._title} inspects the updates of a classifier, but local = FlowMatching "
                           "trains a flow", "remove the probe", "probe")
 
     def example(self) -> dict[str, Any]:

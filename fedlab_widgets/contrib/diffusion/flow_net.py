@@ -15,7 +15,7 @@ from ...core.random import seeds
 from ...core.spec.part import OMIT_DEFAULT, part
 from ...core.spec.problem import Problem
 from ...core.text import listed, size
-from ...core.types import Cohort, State, View, payload_bytes
+from ...core.types import Cohort, RunState, View, payload_bytes
 from ...core.world import World
 from ...parts.net.base import Net
 from . import EXAMPLE
@@ -85,7 +85,7 @@ class FlowNet(Net):
         return Flow(body, nn.Linear(widths[-1], 1 + inputs.numel()), nn.Linear(widths[-1], outputs))
 
     @torch.no_grad()
-    def draw(self, plan: Any, state: State, seed: int = 0) -> Drawn:
+    def draw(self, plan: Any, state: RunState, seed: int = 0) -> Drawn:
         """Generate samples from the models in `state`, on the CPU. `seed` selects the noise."""
         world, ids = plan.world, _holders(plan.world)
         apart, shape = plan.experiment.own_models, world.data.x.shape[1:]
@@ -119,7 +119,7 @@ class FlowNet(Net):
         step = count(step=int(self.route != "fixed"))
         return lambda x, t: by_lot(chances(x, t), seeds.uniforms(seeds.fold(keys, next(step)), 1, x.dtype)[:, 0])
 
-    def _reading(self, plan: Any, state: State) -> tuple[Drawn, Tensor, dict[str, float]]:
+    def _reading(self, plan: Any, state: RunState) -> tuple[Drawn, Tensor, dict[str, float]]:
         """What is drawn, the test rows that it is held against, and the figures."""
         world = plan.world
         if state not in _READ:
@@ -137,10 +137,10 @@ class FlowNet(Net):
                         scale="percent", view="samples", predicts=False,
                         beside=Headline("real_precision", "Real samples", scale="percent"))
 
-    def figures(self, plan: Any, state: State) -> dict[str, float]:
+    def figures(self, plan: Any, state: RunState) -> dict[str, float]:
         return self._reading(plan, state)[2]
 
-    def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Any, state: RunState, cohort: Cohort) -> dict[str, View]:
         made, test, found = self._reading(plan, state)
         shows_real = plan.experiment.task._may_record_samples
         return {"samples": picture(made.x, made.client, test, plan.world.data.features, shows_real),
@@ -152,12 +152,12 @@ class FlowNet(Net):
         from .flow_matching import FlowMatching  # which imports this
 
         if not isinstance(e.local, FlowMatching):
-            yield Problem(f"net = flow_net trains on noised samples, but local = {e.local.name} does not produce them",
+            yield Problem(f"net = FlowNet trains on noised samples, but local = {e.local._title} does not produce them",
                           "set local to 'flow_matching', or net to 'mlp'", "local")
         if e.personalise is not None:
-            yield Problem("net = flow_net generates with the models that clients start from, but personalise = "
-                          f"{e.personalise.name} creates others",
-                          "remove it, and set distribute to 'keep_layers' for experts", "personalise distribute")
+            yield Problem("net = FlowNet generates with the models that clients start from, but personalise = "
+                          f"{e.personalise._title} creates others",
+                          "remove it, and set distribute to 'LocalLayers' for experts", "personalise distribute")
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:
         if plan.experiment.own_models and (experts := len(_holders(plan.world))) > MOST_EXPERTS:

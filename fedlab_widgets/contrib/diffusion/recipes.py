@@ -2,7 +2,7 @@
 
 from ...experiments.experiment import Evaluation
 from ...experiments.recipes.book import group
-from ...parts.distribute.keep_layers import KeepLayers
+from ...parts.distribute.keep_layers import LocalLayers
 from ...parts.evaluate.accuracy import Accuracy
 from ...parts.partition.clustered import Clustered
 from ...parts.task.benchmarks.points import Points
@@ -17,6 +17,6 @@ enter(
     differences=("Small models on points in the plane; the router does not learn from real samples, and the label "
                  "layer is ours. By default all experts are used; net.top applies in the second half of sampling."),
     task=Points(noise=0.05, rows=6000), partition=Clustered(clients=8), net=FlowNet(top_below=0.5),
-    distribute=KeepLayers(), local=FlowMatching(lr=0.01, steps=40, schedule="cosine", lr_end=0.02), rounds=20,
+    distribute=LocalLayers(), local=FlowMatching(lr=0.01, steps=40, schedule="cosine", lr_end=0.02), rounds=20,
     evaluate=Evaluation(readings=(Accuracy(),)),
 )

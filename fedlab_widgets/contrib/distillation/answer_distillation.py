@@ -14,7 +14,7 @@ from ...core.messages import SHARED_STATE, UPDATE, Message
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Block, Cohort, Memory, Space, State, Stop, Tamper, Trained, View
+from ...core.types import Block, Cohort, PartState, RunState, Stop, Tamper, TrainResult, UpdateLayout, View
 from ...core.world import World
 from ...parts.local.sgd import SGD
 from .base import Distillation, beyond_epsilon
@@ -59,41 +59,41 @@ class AnswerDistillation(Distillation):
     def common_rows(self) -> int:
         return self.rows
 
-    def gives(self, world: World) -> Space:
+    def gives(self, world: World) -> UpdateLayout:
         shape = len(_common(world).y), len(world.data.labels)
-        return Space((Block("update", math.prod(shape), shapes=(shape,)),))
+        return UpdateLayout((Block("update", math.prod(shape), shapes=(shape,)),))
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield Message(UPDATE, content="logits on the public samples")
         yield Message(SHARED_STATE, "down", "the aggregated logits")
 
-    def init(self, world: World) -> Memory:
-        return Memory(shared={"consensus": world.data.x.new_zeros(self.gives(world).blocks[0].shapes[0])})
+    def init(self, world: World) -> PartState:
+        return PartState(shared={"consensus": world.data.x.new_zeros(self.gives(world).blocks[0].shapes[0])})
 
     def steps_of(self, sizes: Tensor, largest: int) -> Tensor:
         common = self.common_epochs * math.ceil(self.rows / (self.batch or self.rows))
         return self.sgd.steps_of(sizes, largest) + common
 
-    def train_kind(self, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor,
-                   tamper: Tamper | None, stop: Stop) -> Trained:
+    def train_kind(self, world: World, start: Tensor, cohort: Cohort, mine: PartState, keys: Tensor,
+                   tamper: Tamper | None, stop: Stop) -> TrainResult:
         x, consensus = _common(world).x.to(world.device), mine.shared["consensus"]
         if self.common_epochs and bool(consensus.any()):
             start = fitted(SGD(lr=self.lr, epochs=self.common_epochs, batch=self.batch), world, start, x[None],
                            lambda outputs, row: divergence(outputs, consensus[row], self.temperature), cohort,
                            seeds.fold(keys, 1), stop)
-        trained = self.sgd.train(world, start, cohort, Memory(), keys, tamper, stop)
+        trained = self.sgd.train(world, start, cohort, PartState(), keys, tamper, stop)
         answers = [world.forward(trained.end, some.expand(len(start), *some.shape)) for some in x.split(ROWS)]
         return replace(trained, extras={"update": torch.cat(answers, dim=1).flatten(1)})
 
-    def fold(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> Memory:
-        return Memory(shared={"consensus": value["update"].view_as(memory.shared["consensus"])})
+    def fold(self, world: World, value: dict[str, Tensor], memory: PartState, share: float) -> PartState:
+        return PartState(shared={"consensus": value["update"].view_as(memory.shared["consensus"])})
 
-    def figures(self, plan: Plan, state: State) -> dict[str, float]:
+    def figures(self, plan: Plan, state: RunState) -> dict[str, float]:
         consensus = state.memory["local"].shared["consensus"]
         right = consensus.argmax(1) == _common(plan.world).y
         return {"consensus_accuracy": float(right.cpu().double().mean())} if consensus.any() else {}
 
-    def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         right = tuple(self.figures(plan, state).values())
         about = (f"Accuracy of the aggregated logits on the {len(_common(plan.world).y):,} public samples. Their "
                  "labels play no part in distillation.")

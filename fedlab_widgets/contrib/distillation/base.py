@@ -15,19 +15,19 @@ from ...core.net_kinds import kinds_of
 from ...core.notes import PrivacyNote
 from ...core.spec.auto import auto_field
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, Memory, Stop, Tamper, Trained
+from ...core.types import Cohort, PartState, Stop, Tamper, TrainResult
 from ...core.world import World
-from ...parts.distribute.keep_layers import KeepLayers
-from ...parts.local.server_step import ServerStep
+from ...parts.distribute.keep_layers import LocalLayers
+from ...parts.local.base import Local
 from ...parts.local.sgd import SGD
-from ...parts.server.apply import Apply
+from ...parts.server.apply import ServerSGD
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
     from ...experiments.experiment import Experiment
 
 
-class Distillation(ServerStep):
+class Distillation(Local):
     """Base class of local training that sends model outputs instead of weights.
 
     Subclasses implement `train_kind` as if all clients had the same architecture.
@@ -45,12 +45,12 @@ class Distillation(ServerStep):
                                description="distillation temperature; higher values soften the predictions")
 
     @abstractmethod
-    def train_kind(self, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor,
-                   tamper: Tamper | None, stop: Stop) -> Trained:
+    def train_kind(self, world: World, start: Tensor, cohort: Cohort, mine: PartState, keys: Tensor,
+                   tamper: Tamper | None, stop: Stop) -> TrainResult:
         """Train clients that share one architecture, the only one in `world`. Otherwise like `Local.train`."""
 
-    def train(self, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor, tamper: Tamper | None,
-              stop: Stop) -> Trained:
+    def train(self, world: World, start: Tensor, cohort: Cohort, mine: PartState, keys: Tensor, tamper: Tamper | None,
+              stop: Stop) -> TrainResult:
         kinds, end, done = kinds_of(world.net, cohort.ids), start.clone(memory_format=torch.contiguous_format), []
         for kind in kinds.unique().tolist():
             (one, columns), some = world.of_kind(kind), (kinds == kind).nonzero()[:, 0]
@@ -60,7 +60,7 @@ class Distillation(ServerStep):
                                         stop))
             end[at, columns] = done[-1].end
         back = kinds.argsort(stable=True).argsort().to(world.device)
-        return Trained(end, torch.cat([d.loss for d in done])[back],
+        return TrainResult(end, torch.cat([d.loss for d in done])[back],
                        {name: torch.cat([d.extras[name] for d in done])[back] for name in done[0].extras},
                        {name: torch.cat([d.own[name] for d in done])[back] for name in done[0].own})
 
@@ -69,31 +69,33 @@ class Distillation(ServerStep):
         """The optimiser for a client's own samples."""
         return SGD(lr=self.lr, epochs=self.epochs, batch=self.batch)
 
-    def settle(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> dict[str, Tensor]:
+    def settle(self, world: World, value: dict[str, Tensor], memory: PartState, share: float) -> dict[str, Tensor]:
         return {"update": value["update"][:0]}   # there is no model of all to move
 
     def misfits(self, e: Experiment) -> Iterator[str]:
-        sends = f"local = {self.name} sends no weights, and"
-        if e.distribute != KeepLayers():
-            yield Problem(f"{sends} distribute = {e.distribute.name} shares some",
-                          "set distribute to 'keep_layers', with all layers (\"*\")", "distribute")
+        sends = f"local = {self._title} sends no weights, and"
+        if e.distribute != LocalLayers():
+            yield Problem(f"{sends} distribute = {e.distribute._title} shares some",
+                          "set distribute to 'LocalLayers', with all layers (\"*\")", "distribute")
         if e.aggregate.of_models or e.aggregate.returns_rows:
-            yield Problem(f"{sends} aggregate = {e.aggregate.name} mixes models", "set aggregate to 'mean' or 'median'",
+            yield Problem(f"{sends} aggregate = {e.aggregate._title} mixes models",
+                          "set aggregate to 'mean' or 'median'",
                           "aggregate")
-        if e.server != Apply():
-            yield Problem(f"{sends} server = {e.server.name} has no global model to update",
-                          "set server to 'apply' with lr = 1", "server")
+        if e.server != ServerSGD():
+            yield Problem(f"{sends} server = {e.server._title} has no global model to update",
+                          "set server to 'ServerSGD' with lr = 1", "server")
         if e.personalise is not None:
-            yield Problem(f"{sends} personalise = {e.personalise.name} needs a global model", "set personalise to none",
+            yield Problem(f"{sends} personalise = {e.personalise._title} needs a global model",
+                          "set personalise to none",
                           "personalise")
         for probe in e.probe:
-            yield Problem(f"{sends} probe = {probe.name} analyses weight updates", "remove the probe", "probe")
+            yield Problem(f"{sends} probe = {probe._title} analyses weight updates", "remove the probe", "probe")
         if not e.task.by_cross_entropy:
-            yield Problem(f"local = {self.name} distils class probabilities, but task = {e.task.name} has a custom "
+            yield Problem(f"local = {self._title} distils class probabilities, but task = {e.task._title} has a custom "
                           "loss", "choose a classification task, such as digits", "task")
 
     def example(self) -> dict[str, Any]:
-        return {"net": {"part": "mlp", "hidden": (6,)}, "distribute": "keep_layers"}
+        return {"net": {"part": "mlp", "hidden": (6,)}, "distribute": "local_layers"}
 
 
 def beyond_epsilon(plan: Plan) -> Iterator[str]:

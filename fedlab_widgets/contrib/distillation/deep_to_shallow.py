@@ -122,7 +122,7 @@ class DeepToShallow(fl.Method):
             try:
                 fl.ModelCut.check(plan.world.net, cut, plan.world.trial_batch()[0])
             except fl.BadInput as error:
-                yield fl.Problem(f"local = {self.name} cannot cut the model after layer {cut}: {error}",
+                yield fl.Problem(f"local = {type(self).__name__} cannot cut the model after layer {cut}: {error}",
                                  "change local.cuts, or use net=fl.MLP()", "local.cuts net")
 
     def remarks(self, plan: fl.Plan) -> Iterator[str]:

@@ -9,22 +9,31 @@ import torch
 from pydantic import Field
 from torch import Tensor, nn
 
-from ...core.client_table import Table
+from ...core.client_table import ClientTable
 from ...core.messages import UPDATE, Message
 from ...core.net_kinds import nets_in
 from ...core.notes import PrivacyNote
 from ...core.random import seeds
+from ...core.round_state import RoundContext
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.stages import Stage
-from ...core.types import Block, Cohort, Memory, Space, State, Stop, Tamper, Trained, View, never
+from ...core.stages import ModelState, Point, Stage, StageOrder, Upload
+from ...core.types import (
+    Block,
+    Cohort,
+    PartState,
+    RunState,
+    Stop,
+    Tamper,
+    TrainResult,
+    UpdateLayout,
+    View,
+    never,
+    payload_bytes,
+)
 from ...core.world import World
 from ...parts.correct.base import ExtraLoss
 from ...parts.local.sgd import SGD
-from ...parts.local.transfer_stages import (
-    reply_message,
-    reply_stages,
-)
 from .base import Distillation, beyond_epsilon
 from .cuts import before, cuts, pooled, standardised
 from .soft_labels import divergence, fitted, with_loss
@@ -34,6 +43,7 @@ if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
 HIDDEN = 64   # units of the server's head
+REPLY = "server reply"
 
 
 class Taught(ExtraLoss):
@@ -47,7 +57,7 @@ class Taught(ExtraLoss):
     temperature: float
 
     def batch(self, world: World, w: Tensor, x: Tensor, y: Tensor, share: Tensor, start: Tensor,
-              mine: Memory) -> Tensor:
+              mine: PartState) -> Tensor:
         def loss(seen: Tensor, reply: Tensor) -> Tensor:
             matrix = mine.shared["exit"]
             features = pooled(seen, len(matrix), start_dim=reply.dim() - 1)   # plain PyTorch has no client dimension
@@ -73,11 +83,12 @@ class FeatureDistillation(Distillation):
 
     Source: a reconstruction from the abstract of Atapour et al. (2024). Distillation without public data and
     deep-to-shallow layer dropping are theirs; all formulas are ours. On digits it is no better than local training.
-    Superseded by `fl.DeepToShallow`, and kept for earlier programs and runs.
+    Superseded by `fl.DeepToShallow`, and kept so that stored runs open.
     """
 
     in_menu = "no"
     label = "Feature distillation"
+    _server_trains_on_uploads = True
     needs_classes = True
     when = "when clients have different architectures and no public data, and the server may see labels"
 
@@ -94,41 +105,59 @@ class FeatureDistillation(Distillation):
         """Return the number of hidden layers of `net` that take part in a round. Rounds count from 1."""
         return max(1, len(cuts(net)) - ((round - 1) // self.drop_every if self.drop_every else 0))
 
-    def gives(self, world: World) -> Space:
+    def gives(self, world: World) -> UpdateLayout:
         K = len(world.data.labels)
-        return Space(tuple(Block(name, self.rows * each, shapes=((self.rows, each),))
+        return UpdateLayout(tuple(Block(name, self.rows * each, shapes=((self.rows, each),))
                            for name, each in (("update", self.width), ("answers", K), ("labels", K))))
 
-    def meant(self, world: World) -> Space:
+    def meant(self, world: World) -> UpdateLayout:
         layout = self._head(world).layout
-        return Space((Block("update", layout.real.width, shapes=layout.shapes_in(layout.real)),))
+        return UpdateLayout((Block("update", layout.real.width, shapes=layout.shapes_in(layout.real)),))
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
-        yield from super().stages(e)
-        yield from reply_stages(self)
+        """Keep the uploads, and after the server's step store its reply to each as that client's state "reply"."""
+        def keep(uploads: Iterator[Upload], ctx: RoundContext) -> Iterator[Upload]:
+            ctx.transfers.record(REPLY, self._reply_bytes(ctx.world), ctx.cohort.ids)
+            for upload in uploads:
+                ctx.scratch.setdefault("uploads", []).append(upload.updates.clone())
+                yield upload
+
+        def reply(stepped: ModelState, ctx: RoundContext) -> ModelState:
+            if "uploads" in ctx.scratch:
+                ctx.state["reply"] = self._logits(ctx.world, torch.cat(ctx.scratch["uploads"]), ctx.state.memory)
+            return stepped
+
+        yield Stage(Point.RECEIVE, keep, StageOrder.OBSERVE,
+                    dp_safe=True)   # an upload affects only the reply to its sender
+        yield Stage(Point.MODEL, reply)
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield Message(UPDATE, content=f"hidden features, logits and labels of {self.rows:,} samples")
-        yield reply_message(self)
+        yield Message(REPLY, "down", "the server's predictions for the client's samples",
+                      lambda run: run.participants * self._reply_bytes(run.plan.world))
 
-    def replies(self, world: World) -> int:
+    def _reply_width(self, world: World) -> int:
         return self.rows * len(world.data.labels)
 
-    def init(self, world: World) -> Memory:
+    def _reply_bytes(self, world: World) -> int:
+        return payload_bytes(self._reply_width(world), world.dtype)
+
+    def init(self, world: World) -> PartState:
         layout = self._head(world).layout
         first = layout.columns(("0.weight",))   # the others are 0: a head that has learnt nothing answers zeros
         head = first.put(self._drawn(world, "server head", HIDDEN).flatten())
-        return Memory({"reply": Table(world.clients, head.new_zeros(self.replies(world)))}, {"server head": head})
+        return PartState({"reply": ClientTable(world.clients, head.new_zeros(self._reply_width(world)))},
+                         {"server head": head})
 
     def steps_of(self, sizes: Tensor, largest: int) -> Tensor:
         return self.sgd.steps_of(sizes, largest)
 
-    def train_kind(self, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor,
-                   tamper: Tamper | None, stop: Stop) -> Trained:
+    def train_kind(self, world: World, start: Tensor, cohort: Cohort, mine: PartState, keys: Tensor,
+                   tamper: Tamper | None, stop: Stop) -> TrainResult:
         depth, (x, y) = self.depth(world.net, cohort.round), self._rows(world, cohort.ids)
         x, y = (x, y) if tamper is None else tamper(x, y, torch.arange(len(x), device=world.device))
         reply = mine.own["reply"].unflatten(1, (self.rows, -1))
-        lesson = Memory({"x": x, "reply": reply, "share": reply.any(-1).to(reply) * self.mu / self.rows},
+        lesson = PartState({"x": x, "reply": reply, "share": reply.any(-1).to(reply) * self.mu / self.rows},
                         {"exit": self._drawn(world, "exit", reply.shape[-1])})
         taught = (Taught(depth=depth, temperature=self.temperature),) if self.mu else ()
         trained = self.sgd.model_copy(update={"correct": taught}).train(
@@ -139,7 +168,7 @@ class FeatureDistillation(Distillation):
         has_rows = (cohort.sizes > 0).to(start)[:, None]
         return replace(trained, extras={name: t.flatten(1) * has_rows for name, t in said.items()}, own=mine.own)
 
-    def replay(self, world: World, rows: Tensor, cohort: Cohort, memory: Memory) -> Tensor:
+    def replay(self, world: World, rows: Tensor, cohort: Cohort, memory: PartState) -> Tensor:
         head, (z, answers, labels) = self._head(world), self._opened(world, rows)
         answers, y = answers.flatten(0, 1), labels.argmax(-1).flatten()
 
@@ -151,11 +180,11 @@ class FeatureDistillation(Distillation):
                      world.keys("server head", cohort.round, cohort.ids), never)
         return head.layout.real.take(end - start) * (cohort.sizes > 0).to(rows)[:, None]
 
-    def fold(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> Memory:
+    def fold(self, world: World, value: dict[str, Tensor], memory: PartState, share: float) -> PartState:
         step = self._head(world).layout.real.put(value["update"])
         return replace(memory, shared={"server head": memory.shared["server head"] + step})
 
-    def reply(self, world: World, rows: Tensor, memory: Memory) -> Tensor:
+    def _logits(self, world: World, rows: Tensor, memory: PartState) -> Tensor:
         z = self._opened(world, rows)[0]
         answers = self._head(world).read(memory.shared["server head"], z.flatten(0, 1)).view(len(rows), -1)
         if bool(rows.isfinite().all()) and not bool(answers.isfinite().all()):
@@ -182,7 +211,7 @@ class FeatureDistillation(Distillation):
     def _head(self, world: World) -> World:
         return world.with_net(_head(self.width, len(world.data.labels), world.dtype)).vectorised()
 
-    def figures(self, plan: Plan, state: State) -> dict[str, float]:
+    def figures(self, plan: Plan, state: RunState) -> dict[str, float]:
         table, ids = state.memory["local"].own["reply"], plan.panel
         ids = ids[(table.place[ids] >= 0) & (plan.world.shards.train[ids] > 0)]
         if not len(ids):
@@ -190,7 +219,7 @@ class FeatureDistillation(Distillation):
         said = table.gather(ids).unflatten(1, (self.rows, -1)).argmax(-1)
         return {"head_accuracy": float((said == self._rows(plan.world, ids)[1]).cpu().double().mean())}
 
-    def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         nets = nets_in(plan.world.net)
         found = {"layers": View(
             "lines", "Distilled layers",
@@ -208,8 +237,9 @@ class FeatureDistillation(Distillation):
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
         nets = nets_in(plan.world.net)
         for k in (k for k, net in enumerate(nets) if not cuts(net)):
-            which = f"net.nets.{k}" if len(nets) > 1 else f"net = {plan.experiment.net.name}"
-            yield Problem(f"local = {self.name} sends the features of a hidden layer, but {which} has none to split at",
+            which = f"net.nets.{k}" if len(nets) > 1 else f"net = {plan.experiment.net._title}"
+            yield Problem(f"local = {self._title} sends the features of a hidden layer, but {which} has none to split "
+                          "at",
                           "choose mlp, cnn or your own nn.Sequential")
 
     def remarks(self, plan: Plan) -> Iterator[str]:

@@ -1,7 +1,7 @@
 """Clients with different nets, who exchange answers instead of weights."""
 
 from ...experiments.recipes.book import group
-from ...parts.distribute.keep_layers import KeepLayers
+from ...parts.distribute.keep_layers import LocalLayers
 from ...parts.net.different_nets import DifferentNets
 from ...parts.net.logistic import Logistic
 from ...parts.net.mlp import MLP
@@ -18,7 +18,7 @@ enter(
     differences=("Models are not pretrained, the public samples are the same in every round, and distillation uses "
                  "SGD instead of Adam on the absolute error."),
     task=Digits(), net=DifferentNets(nets=(Logistic(), MLP(hidden=(32,)), MLP(hidden=(128, 64)))),
-    partition=Dirichlet(clients=9, alpha=0.5), distribute=KeepLayers(), local=AnswerDistillation(epochs=3), rounds=30,
+    partition=Dirichlet(clients=9, alpha=0.5), distribute=LocalLayers(), local=AnswerDistillation(epochs=3), rounds=30,
 )
 enter(
     "fedd2s", "Personalised models and the server's distil each other without public data; deep layers are dropped "

@@ -10,7 +10,7 @@ import torch
 from torch import Tensor
 
 from ...core.data.client_data import Shards
-from ...core.types import Cohort, Memory, Stop
+from ...core.types import Cohort, PartState, Stop
 from ...core.world import World
 from ...parts.local.sgd import SGD
 from ...parts.task.base import Batching, Task
@@ -51,4 +51,4 @@ def fitted(sgd: SGD, world: World, start: Tensor, x: Tensor, loss: Loss, cohort:
     numbers, sizes = torch.arange(sets * n, device=x.device), torch.full_like(ids, n)
     rows = Shards(x.flatten(0, 1), numbers, torch.zeros_like(numbers), ids % sets * n, sizes, sizes)
     return sgd.train(replace(with_loss(world, loss), shards=rows), start,
-                     replace(cohort, ids=ids, sizes=sizes, told=None), Memory(), keys, None, stop).end
+                     replace(cohort, ids=ids, sizes=sizes, told=None), PartState(), keys, None, stop).end

@@ -86,8 +86,8 @@ class DomainAdversarial(fl.Method):
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
         yield from super().misfits(e)
         if e.privatise is not None and e.privatise.central:
-            yield fl.Problem(f"local = {self.name} divides by the number of participants, which privatise = "
-                             f"{e.privatise.name} does not release", "remove one of them", "privatise local")
+            yield fl.Problem(f"local = {type(self).__name__} divides by the number of participants, which privatise = "
+                             f"{type(e.privatise).__name__} does not release", "remove one of them", "privatise local")
 
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
         yield from unfit_target("local.target", self.target, plan)
@@ -97,8 +97,8 @@ class DomainAdversarial(fl.Method):
         with torch.enable_grad(), world.seeded("trial", 0, 0):
             fl.call_model(model, x)
         if not (any(learned) and torch.is_tensor(x)):
-            yield fl.Problem(f"local = {self.name} needs a model with one input tensor, and a trained layer before its "
-                             "last nn.Linear", "choose net = mlp or cnn", "net")
+            yield fl.Problem(f"local = {type(self).__name__} needs a model with one input tensor, and a trained layer "
+                             "before its last nn.Linear", "choose net = MLP or cnn", "net")
 
     def depends_on_rounds(self) -> str:
         return "its reversed gradient grows with the fraction of rounds completed"
@@ -111,4 +111,4 @@ def _last_linear(model: nn.Module) -> nn.Linear:
     for layer in reversed([*model.modules()]):
         if isinstance(layer, nn.Linear):
             return layer
-    raise fl.BadInput("local = domain_adversarial needs a model that ends in nn.Linear; choose net = mlp or cnn")
+    raise fl.BadInput("local = DomainAdversarial needs a model that ends in nn.Linear; choose net = MLP or cnn")

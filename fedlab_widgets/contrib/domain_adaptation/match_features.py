@@ -10,7 +10,7 @@ from torch import Tensor, nn
 from ...core.messages import SHARED_STATE, Message
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Memory
+from ...core.types import PartState
 from ...core.world import World
 from ...parts.correct.base import ExtraLoss
 from ...parts.correct.contrastive import features
@@ -47,15 +47,15 @@ class MatchFeatures(ExtraLoss):
     target: int = Field(0, ge=0, description="ID of the client whose samples the server holds, without labels")
     rows: int = Field(32, ge=2, le=10_000, description="number of the server's samples sent to clients")
 
-    def init(self, world: World) -> Memory:
-        return Memory(shared={"rows": held(world, self.target)[0][:self.rows].clone()})
+    def init(self, world: World) -> PartState:
+        return PartState(shared={"rows": held(world, self.target)[0][:self.rows].clone()})
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield target_samples(self.target)
         yield Message(SHARED_STATE, "down", "unlabelled samples of the target client")
 
     def batch(self, world: World, w: Tensor, x: Tensor, y: Tensor, share: Tensor, start: Tensor,
-              mine: Memory) -> Tensor:
+              mine: PartState) -> Tensor:
         there = mine.shared["rows"].expand(len(x), -1, *x.shape[2:])   # asynchronous clients have a copy each
         tensors = {name: t.detach().requires_grad_() for name, t in world.layout.views(w).items()}
         with torch.enable_grad():
@@ -69,10 +69,11 @@ class MatchFeatures(ExtraLoss):
         net = plan.world.net
         if not isinstance(net, nn.Sequential) or not [*net[:-1].parameters()]:
             yield Problem("local.correct = MatchFeatures compares hidden features, but net = "
-                          f"{plan.experiment.net.name} has no trainable hidden layer", "choose net = mlp or cnn", "net")
+                          f"{plan.experiment.net._title} has no trainable hidden layer", "choose net = MLP or cnn",
+                          "net")
 
     def example(self) -> dict[str, Any]:
-        return {"schedule": {"part": "lockstep", "clients": tuple(range(1, 10))},   # client 0 has the target samples
+        return {"schedule": {"part": "synchronous", "clients": tuple(range(1, 10))},   # client 0 has the target samples
                 "net": {"part": "mlp", "hidden": (6,)}}
 
     def phrase(self) -> str:

@@ -5,7 +5,7 @@ from ...parts.local.sgd import SGD
 from ...parts.net.mlp import MLP
 from ...parts.partition.domains import Domains
 from ...parts.partition.iid import IID
-from ...parts.schedule.lockstep import Lockstep
+from ...parts.schedule.lockstep import Synchronous
 from ...parts.task.benchmarks.shipped import Digits
 from .domain_adversarial import DomainAdversarial
 from .match_features import MatchFeatures
@@ -19,7 +19,7 @@ enter(
     differences=("The feature loss has a constant weight, and clients continue from the model that the server "
                  "fine-tuned. The domain classifier has no BatchNorm."),
     task=Digits(), net=MLP(hidden=(64,)), partition=Domains(target="turned", of=IID(clients=5)),
-    schedule=Lockstep(clients=(1, 2, 3, 4)),
+    schedule=Synchronous(clients=(1, 2, 3, 4)),
     local=DomainAdversarial(base_optimiser=SGD(lr=0.05, epochs=5, batch=16, correct=(MatchFeatures(mu=0.3),))),
     aggregate=VotedLabels(target=0), rounds=10,
 )

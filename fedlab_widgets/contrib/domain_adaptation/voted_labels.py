@@ -12,11 +12,11 @@ from ...core.messages import Message
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, Memory, Space, State, View
+from ...core.types import Cohort, PartState, RunState, UpdateLayout, View
 from ...core.world import World
 from ...parts.aggregate.base import Aggregate
 from ...parts.aggregate.row_math import gathered
-from ...parts.server.apply import Apply
+from ...parts.server.apply import ServerSGD
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
@@ -56,17 +56,17 @@ class VotedLabels(Aggregate):
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield target_samples(self.target)
 
-    def init(self, world: World, space: Space) -> Memory:
+    def init(self, world: World, space: UpdateLayout) -> PartState:
         none = torch.zeros(len(held(world, self.target)[1]), len(world.data.labels), dtype=world.dtype)
-        return Memory(shared={"votes": none.to(world.device)})
+        return PartState(shared={"votes": none.to(world.device)})
 
     def combine(self, world: World, total: list[Tensor], weights: Tensor, expected: float, cohort: Cohort,
-                mine: Memory) -> tuple[Tensor, Memory]:
+                mine: PartState) -> tuple[Tensor, PartState]:
         rows, width, x = gathered(total), world.sent.width, held(world, self.target)[0]
         value = (weights / weights.sum().clamp(min=1e-300)).to(rows) @ rows
         votes = poll(torch.stack([world.read(w, x) for w in world.sent.put(rows[:, :width])]))
         model = self._taught(world, world.sent.put(value[:width]), x, votes.argmax(1), cohort.round)
-        return torch.cat([world.sent.take(model), value[width:]]), Memory(mine.own, {"votes": votes})
+        return torch.cat([world.sent.take(model), value[width:]]), PartState(mine.own, {"votes": votes})
 
     def _taught(self, world: World, w: Tensor, x: Tensor, y: Tensor, round: int) -> Tensor:
         """The model w [P] after SGD on rows x [n, ...] with voted labels y [n]."""
@@ -77,7 +77,7 @@ class VotedLabels(Aggregate):
                 w = w - lr * world.gradient(w[None], x[some][None], y[some][None], share)[0][0]
         return w
 
-    def figures(self, plan: Plan, state: State) -> dict[str, float]:
+    def figures(self, plan: Plan, state: RunState) -> dict[str, float]:
         votes = state.memory["aggregate"].shared["votes"]
         y, each = held(plan.world, self.target)[1], votes.floor()
         if not each.any():   # nobody voted yet
@@ -85,7 +85,7 @@ class VotedLabels(Aggregate):
         return {"vote_accuracy": float((votes.argmax(1) == y).cpu().double().mean()),
                 "voter_accuracy": float(each.gather(1, y[:, None]).sum() / each.sum())}
 
-    def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         right = self.figures(plan, state)
         return {"vote": View(
             "lines", "Pseudo-label accuracy",
@@ -93,28 +93,29 @@ class VotedLabels(Aggregate):
             ("majority vote", "single model"), tuple(right.values()))} if right else {}
 
     def misfits(self, e: Experiment) -> Iterator[str]:
-        if e.server != Apply():
-            yield Problem(f"aggregate = {self.name} produces the new global model itself, and server = "
-                          f"{e.server.name} would change it again", "set server to 'apply' with lr = 1", "server")
+        if e.server != ServerSGD():
+            yield Problem(f"aggregate = {self._title} produces the new global model itself, and server = "
+                          f"{e.server._title} would change it again", "set server to 'ServerSGD' with lr = 1", "server")
         if not e.task.by_cross_entropy:
-            yield Problem(f"aggregate = {self.name} votes on classes, but task = {e.task.name} has a custom loss",
+            yield Problem(f"aggregate = {self._title} votes on classes, but task = {e.task._title} has a custom loss",
                           "choose a classification task, such as digits", "task")
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
         yield from unfit_target("aggregate.target", self.target, plan)
         if len(plan.world.eligible) < 2:
-            yield Problem(f"aggregate: {self.name} needs at least two voters, but only one client participates",
+            yield Problem(f"aggregate: {self._title} needs at least two voters, but only one client participates",
                           "add clients to schedule.clients")
         if plan.world.sent.width < plan.world.layout.real.width:
-            yield Problem(f"aggregate: {self.name} evaluates the clients' whole models, but distribute = "
-                          f"{plan.experiment.distribute.name} keeps some layers local", "set distribute to 'broadcast'",
+            yield Problem(f"aggregate: {self._title} evaluates the clients' whole models, but distribute = "
+                          f"{plan.experiment.distribute._title} keeps some layers local",
+                          "set distribute to 'broadcast'",
                           "distribute")
 
     def depends_on_rounds(self) -> str:
         return "its learning rate follows the fraction of rounds completed"
 
     def example(self) -> dict[str, Any]:
-        return {"schedule": {"part": "lockstep", "clients": tuple(range(1, 10))},   # client 0 has the target samples
+        return {"schedule": {"part": "synchronous", "clients": tuple(range(1, 10))},   # client 0 has the target samples
                 "net": {"part": "mlp", "hidden": (6,)}}
 
     def phrase(self) -> str:

@@ -6,7 +6,7 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
-from ...core.layout import Columns
+from ...core.layout import Coordinates
 from ...core.messages import Message, Protection
 from ...core.random import seeds
 from ...core.spec.guarantee import Guarantee
@@ -14,9 +14,9 @@ from ...core.spec.part import OMIT_DEFAULT, part, slot
 from ...core.spec.problem import Problem
 from ...core.spec.secrecy import secret_noise_field
 from ...core.stages import Point, Stage
-from ...core.types import Block, Interrupted, Kind, Memory, Space, Table, Trained
-from ...parts.local.server_step import ServerStep
-from ...parts.server.apply import Apply
+from ...core.types import Block, ClientTable, Interrupted, Kind, PartState, TrainResult, UpdateLayout
+from ...parts.local.base import Local
+from ...parts.server.apply import ServerSGD
 from ..oracle.base import EXAMPLE, Oracle
 from ..oracle.least_variance import LeastVariance
 from . import consensus, tree_views
@@ -26,7 +26,7 @@ from .sum_by_item import SumByItem
 
 
 @part
-class PrefixExtension(ServerStep):
+class PrefixExtension(Local):
     """Find heavy hitters under local differential privacy by extending frequent prefixes.
 
     Each round is one level of a prefix tree and adds `step` bits. Each party splits its users at random into one group
@@ -100,7 +100,6 @@ class PrefixExtension(ServerStep):
         return self.candidates(world, prefix, torch.where(ahead, mine.own["length"][:, 0], length), round)
 
     def stages(self, e: Any) -> Iterator[Stage]:
-        yield from super().stages(e)
         if self.validation:
             yield Stage(Point.COHORT, partial(consensus.prune, self))
 
@@ -119,7 +118,7 @@ class PrefixExtension(ServerStep):
         """
         width, bits = world.net.bits.shape
         most = width << self.step
-        return Space((Block("update", most), Block("about", 3), Block("items", most * bits, Kind.BITS)))
+        return UpdateLayout((Block("update", most), Block("about", 3), Block("items", most * bits, Kind.BITS)))
 
     def travels(self, world, state):
         """Return what is transmitted: estimates and their variance in shared levels, then nothing, and finally the
@@ -129,9 +128,9 @@ class PrefixExtension(ServerStep):
         most = width << self.step
         if self.common(round):
             found = self.candidates(world, *listed(world, state.model[None]), round)
-            return Columns(((0, int(found.count[0])), (most, most + 1)), total)
+            return Coordinates(((0, int(found.count[0])), (most, most + 1)), total)
         last = ((0, width), (most + 3, most + 3 + width * bits))
-        return Columns(last if self.due(round) == bits else (), total)
+        return Coordinates(last if self.due(round) == bits else (), total)
 
     def replay(self, world, rows, cohort, memory):
         """Add to the updates [C, D] what is not transmitted: the prefix length and, in shared levels, the prefixes."""
@@ -147,7 +146,7 @@ class PrefixExtension(ServerStep):
         model = world.layout.flatten(world.net, world.dtype, world.device)
         known, _ = listed(world, model[None])
         own = {"list": known[0], "length": known.new_zeros(1), "asked": known.new_zeros(1)}
-        return Memory({name: Table(world.clients, fill) for name, fill in own.items()}, {"server list": model})
+        return PartState({name: ClientTable(world.clients, fill) for name, fill in own.items()}, {"server list": model})
 
     def steps_of(self, sizes, largest):
         return (sizes > 0).long()
@@ -215,7 +214,8 @@ class PrefixExtension(ServerStep):
             if self.due(round) == bits:
                 estimate[:, :width], sent[:, :width] = theirs, best.clamp(min=0)
         extras = {"update": estimate, "about": about, "items": as_bits(sent, bits, estimate).flatten(1)}
-        return Trained(start, unlisted.to(world.dtype), {name: t.to(world.dtype) for name, t in extras.items()}, own)
+        return TrainResult(start, unlisted.to(world.dtype), {name: t.to(world.dtype) for name, t in extras.items()},
+                           own)
 
     def new_list(self, world, value, memory):
         """Return the new list as weights [P] from the aggregated blocks, or the previous list if nothing arrived."""
@@ -234,21 +234,21 @@ class PrefixExtension(ServerStep):
         return value | {"update": world.sent.take(new - memory.shared["server list"])}
 
     def fold(self, world, value, memory, share):
-        return Memory(memory.own, {"server list": self.new_list(world, value, memory)})
+        return PartState(memory.own, {"server list": self.new_list(world, value, memory)})
 
     def misfits(self, e):
         if not isinstance(e.net, PrefixTree):
-            yield Problem(f"local = prefix_extension needs a prefix list, but net = {e.net.name} is not one",
+            yield Problem(f"local = PrefixExtension needs a prefix list, but net = {e.net._title} is not one",
                           "set net to 'prefix_tree'", "net")
         if not isinstance(e.aggregate, SumByItem):
-            yield Problem(f"local = prefix_extension sends lists of items, which aggregate = {e.aggregate.name} "
+            yield Problem(f"local = PrefixExtension sends lists of items, which aggregate = {e.aggregate._title} "
                           "cannot sum", "set aggregate to 'sum_by_item'", "aggregate")
-        if e.server != Apply():
-            yield Problem(f"local = prefix_extension computes the new list itself, which server = {e.server.name} "
-                          "would change", "set server to 'apply' with lr 1", "server")
+        if e.server != ServerSGD():
+            yield Problem(f"local = PrefixExtension computes the new list itself, which server = {e.server._title} "
+                          "would change", "set server to 'ServerSGD' with lr 1", "server")
         if e.personalise is not None or e.own_models:
             part = e.distribute if e.personalise is None else e.personalise
-            yield Problem(f"local = prefix_extension builds one shared list, but {part.slot} = {part.name} gives "
+            yield Problem(f"local = PrefixExtension builds one shared list, but {part.slot} = {part._title} gives "
                           "clients personalised models", "set personalise to none and distribute to 'survivors'",
                           "personalise")
 
@@ -258,7 +258,7 @@ class PrefixExtension(ServerStep):
         levels = bits // self.step
         if bits > 48 or not bool(((x == 0) | (x == 1)).all()):
             has = f"{bits} features" if bits > 48 else "values other than 0 and 1"
-            yield Problem(f"local = prefix_extension needs items of up to 48 bits, but the task's samples have {has}",
+            yield Problem(f"local = PrefixExtension needs items of up to 48 bits, but the task's samples have {has}",
                           "set task to 'items'", "task")
         elif bits % self.step:
             yield Problem(f"local.step = {self.step} does not divide the {bits} bits of an item",
@@ -267,8 +267,8 @@ class PrefixExtension(ServerStep):
             yield Problem(f"rounds = {plan.experiment.rounds} exceeds the {levels} levels of {bits} bits in steps of "
                           f"{self.step}, and each user reports only once", f"set rounds to {levels}", "rounds")
         if getattr(plan.experiment.encode, "feedback", False):
-            yield Problem(f"encode = {plan.experiment.encode.name} carries its error into the next round, whose "
-                          "candidates are other prefixes", "set encode.feedback to False, or encode to 'update'",
+            yield Problem(f"encode = {plan.experiment.encode._title} carries its error into the next round, whose "
+                          "candidates are other prefixes", "set encode.feedback to False, or encode to 'Uncompressed'",
                           "encode.feedback")
         if self.k > width:
             yield Problem(f"local.k = {self.k} exceeds the list size, net.width = {width}",

@@ -49,7 +49,7 @@ class PrefixTree(Net):
 
     def misfits(self, e):
         if e.local.name != "prefix_extension":
-            yield Problem(f"net = prefix_tree has no gradient, but local = {e.local.name} needs one",
+            yield Problem(f"net = PrefixTree has no gradient, but local = {e.local._title} needs one",
                           "set local to 'prefix_extension', or net to 'mlp'", "local")
 
     def example(self) -> dict[str, Any]:

@@ -5,7 +5,7 @@ from ...experiments.recipes.book import group
 from ...experiments.recipes.compositions import compose
 from ...parts.evaluate.accuracy import Accuracy
 from ...parts.partition.natural import Natural
-from ...parts.schedule.lockstep import Lockstep
+from ...parts.schedule.lockstep import Synchronous
 from .items import Items
 from .prefix_extension import PrefixExtension
 from .prefix_tree import PrefixTree
@@ -41,4 +41,4 @@ enter(
     **LINE)
 
 compose("heavy-hitters-dropped", "Heavy hitters when parties drop out 30% of the time.",
-        "heavy-hitters", label="Heavy hitters + dropout", schedule=Lockstep(dropout=0.3))
+        "heavy-hitters", label="Heavy hitters + dropout", schedule=Synchronous(dropout=0.3))

@@ -43,7 +43,7 @@ class SumByItem(Aggregate):
 
     def problems_with_data(self, plan):
         if [b.name for b in plan.meant.blocks] != ["update", "about", "items"]:
-            yield Problem(f"aggregate = sum_by_item sums lists of items, but local = {plan.experiment.local.name} "
+            yield Problem(f"aggregate = SumByItem sums lists of items, but local = {plan.experiment.local._title} "
                           "sends none", "set local to 'prefix_extension', or aggregate to 'mean'", "local")
 
     def example(self) -> dict[str, Any]:

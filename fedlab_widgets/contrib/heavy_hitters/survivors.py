@@ -3,13 +3,13 @@ from typing import Any
 from ...core.messages import for_sampled, itemised
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...parts.distribute.metered import Metered
+from ...parts.distribute.base import Distribute
 from ..oracle.base import EXAMPLE
 from .prefixes import listed
 
 
 @part
-class Survivors(Metered):
+class Survivors(Distribute):
     """Send the parties only the surviving prefixes, for as long as they share one tree.
 
     Clients start from the model [P], viewed as [C, P] without a copy. Each listed prefix of l bits costs ceil(l / 8)
@@ -22,7 +22,7 @@ class Survivors(Metered):
     """
 
     label = "Surviving prefixes"
-    when = "with local = prefix_extension, whose parties need only the prefixes"
+    when = "with local = PrefixExtension, whose parties need only the prefixes"
     certain = False
 
     def start(self, world, state, ids):
@@ -42,7 +42,7 @@ class Survivors(Metered):
 
     def misfits(self, e):
         if e.local.name != "prefix_extension":
-            yield Problem(f"distribute = survivors sends a list of prefixes, but local = {e.local.name} keeps none",
+            yield Problem(f"distribute = Survivors sends a list of prefixes, but local = {e.local._title} keeps none",
                           "set distribute to 'broadcast'", "local")
 
     def example(self) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from ...core.data.headline import Headline
 from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.spec.part import part
-from ...core.types import Cohort, State, View
+from ...core.types import Cohort, RunState, View
 from ...parts.task.base import Classification
 from ...readers.shipped import read_austen
 from .items import Items
@@ -57,7 +57,7 @@ class Words(Classification):
         return Data(x[train], y[train], 0 * train, x[test], y[test], 0 * test, labels=("other", "heavy hitter"),
                     groups=("all",), client=party[train], client_names=tuple(novels))
 
-    def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Any, state: RunState, cohort: Cohort) -> dict[str, View]:
         if plan.world.layout.views(state.model).get("length", torch.zeros(1)).max() < 5 * self.max_letters:
             return {}
         words = ("".join(LETTERS[item >> 5 * i & 31] for i in reversed(range(self.max_letters))).strip()

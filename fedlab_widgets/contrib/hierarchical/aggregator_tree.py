@@ -10,7 +10,7 @@ from torch import Tensor
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, Memory, State, View
+from ...core.types import Cohort, PartState, RunState, View
 from ...parts.network.access_lines import MEGABIT, AccessLines
 from ...parts.network.shared_line import in_turn
 from .leaf_spine import loads
@@ -54,8 +54,8 @@ class AggregatorTree(AccessLines):
     routing: Literal["split", "spray", "hash"] = Field("split", description=(
         "split only a few flows, spray packets over all paths, or hash each flow to one path"))
 
-    def init(self) -> Memory:
-        return Memory(shared={"server warm": torch.zeros(self.nodes, dtype=torch.int64),
+    def init(self) -> PartState:
+        return PartState(shared={"server warm": torch.zeros(self.nodes, dtype=torch.int64),
                               "server started": torch.zeros((), dtype=torch.int64),
                               "server between nodes": torch.zeros((), dtype=torch.float64)})
 
@@ -76,7 +76,7 @@ class AggregatorTree(AccessLines):
         node = self.shares(clients)
         return (node > 0).double() * self.crossing(int(node[-1]) + 1, bytes, key)
 
-    def summed(self, arrived: Tensor, bytes: float, key: Tensor, mine: Memory) -> tuple[float, Memory]:
+    def summed(self, arrived: Tensor, bytes: float, key: Tensor, mine: PartState) -> tuple[float, PartState]:
         leaf, one = self.leaves(len(arrived)), bytes / (1e9 * self.speed)
         node = _of(self.shares(len(arrived)), leaf, "amin")         # of each aggregator …
         place = torch.arange(len(node))
@@ -91,19 +91,19 @@ class AggregatorTree(AccessLines):
         if len(done) > 1:
             done = done + (torch.arange(len(done)) > 0) * self.crossing(len(done), bytes, key)
             done = in_turn(done, one + 0 * done, torch.zeros(len(done), dtype=torch.int64))
-        return float(done.max()), Memory(shared={
+        return float(done.max()), PartState(shared={
             "server warm": node.bincount(minlength=self.nodes), "server started": cold.sum(),
             "server between nodes": torch.tensor((len(done) - 1) * bytes, dtype=torch.float64)})
 
     def misfits(self, e: Experiment) -> Iterator[str]:
         yield from super().misfits(e)
         if not e.aggregate.folds:
-            yield Problem(f"network = {self.name} sums updates on several machines, but aggregate = "
-                          f"{e.aggregate.name} needs all of them in one place",
+            yield Problem(f"network = {self._title} sums updates on several machines, but aggregate = "
+                          f"{e.aggregate._title} needs all of them in one place",
                           "set aggregate to 'mean', or network to 'access_lines'", "aggregate")
         if not e.schedule.in_step:
-            yield Problem(f"network = {self.name} needs synchronous rounds, but schedule = {e.schedule.name} is "
-                          "asynchronous", "set schedule to 'lockstep', or network to 'access_lines'", "schedule")
+            yield Problem(f"network = {self._title} needs synchronous rounds, but schedule = {e.schedule._title} is "
+                          "asynchronous", "set schedule to 'Synchronous', or network to 'access_lines'", "schedule")
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
         asked = plan.participation.sampled
@@ -112,12 +112,12 @@ class AggregatorTree(AccessLines):
                           f"{asked:,.0f} are sampled per round",
                           f"set network.nodes to {math.ceil(asked / self.capacity)} or more", "network.nodes")
 
-    def figures(self, plan: Plan, state: State) -> dict[str, float]:
+    def figures(self, plan: Plan, state: RunState) -> dict[str, float]:
         mine = state.memory["network"].shared
         return {"MB_between_nodes": float(mine["server between nodes"]) / 1e6,
                 "aggregators_started": float(mine["server started"])}
 
-    def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         found, clients = super().views(plan, state, cohort), len(cohort)
         if clients:
             levels = (self.leaves(clients), self.shares(clients), torch.zeros(clients, dtype=torch.int64))

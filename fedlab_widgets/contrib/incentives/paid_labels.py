@@ -165,7 +165,7 @@ class PaidLabels(fl.SGD):
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
         yield from super().misfits(e)
         if e.personalise is not None:
-            yield fl.Problem("local = paid_labels has no contract for the training of personalised models",
+            yield fl.Problem("local = PaidLabels has no contract for the training of personalised models",
                              "set personalise to None", "personalise")
 
     def moot(self, e: fl.Experiment) -> dict[str, Any]:
@@ -174,8 +174,8 @@ class PaidLabels(fl.SGD):
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
         yield from super().problems_with_data(plan)
         if plan.world.data.kind != "classification" or len(plan.world.data.labels) < 2:
-            yield fl.Problem("local = paid_labels needs one class label per sample",
-                             "choose a classification task, or local = sgd")
+            yield fl.Problem("local = PaidLabels needs one class label per sample",
+                             "choose a classification task, or local = SGD")
 
     def phrase(self) -> str:
         known = f"skills estimated in {self.explore:,} rounds" if self.explore else "known skills"

@@ -13,7 +13,7 @@ from torch import Tensor, nn
 from ...core.data.headline import Headline
 from ...core.errors import BadInput
 from ...core.spec.part import part
-from ...core.types import Cohort, State, View
+from ...core.types import Cohort, RunState, View
 from ...parts.net.fitted import FittedNet, features_where, is_cpu_inference
 from ...parts.task.clustering import Clustering
 
@@ -97,7 +97,7 @@ class Centres(FittedNet):
                         "centre.", higher_is_better=False, view="centres", predicts=False,
                         note=Headline("adjusted_rand", "Adjusted Rand index"))
 
-    def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Any, state: RunState, cohort: Cohort) -> dict[str, View]:
         centres, x = plan.world.module(state.model).centres.detach().cpu(), plan.world.data.test_x
         if x.dim() < 4:
             is_shown = isinstance(x, Tensor) and plan.experiment.task._may_record_samples

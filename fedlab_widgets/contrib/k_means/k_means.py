@@ -85,7 +85,8 @@ class KMeans(fl.Method):
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
         yield from super().misfits(e)
         if not isinstance(e.net, self.fits):
-            yield fl.Problem(f"local = {self.name} fits cluster centres, which net = {e.net.name} does not have",
+            yield fl.Problem(f"local = {type(self).__name__} fits cluster centres, which net = {type(e.net).__name__} "
+                             "does not have",
                              "set net to 'centres'", "net local")
 
     def example(self) -> dict[str, Any]:

@@ -14,7 +14,7 @@ from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.spec.secrecy import secret_noise_field
-from ...core.types import Block, Cohort, Interrupted, Memory, Space, State, Stop, Tamper, Trained
+from ...core.types import Block, Cohort, Interrupted, PartState, RunState, Stop, Tamper, TrainResult, UpdateLayout
 from ...core.world import World
 from ...parts.fairness.base import sends_statistics
 from ...parts.local.base import POLL, Local
@@ -73,20 +73,20 @@ class BagSGD(Local):
                             "every update that a client sends",
                             "features, and which client holds each sample, are public", 0.0, lambda round: epsilon)
 
-    def init(self, world: World) -> Memory:
+    def init(self, world: World) -> PartState:
         """A bag's noise must be the same in every round, so a secret key is drawn once."""
         if not world.has_secret_noise:
-            return Memory()
-        return Memory(shared={"key": world.private_keys("labels in bags", 0, 0).to(world.device)})
+            return PartState()
+        return PartState(shared={"key": world.private_keys("labels in bags", 0, 0).to(world.device)})
 
-    def gives(self, world: World) -> Space:
-        return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
+    def gives(self, world: World) -> UpdateLayout:
+        return UpdateLayout((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
 
     def steps_of(self, sizes: Tensor, largest: int) -> Tensor:
         return (sizes // self.bag + self.batch - 1) // self.batch * self.epochs
 
-    def train(self, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor,
-              tamper: Tamper | None, stop: Stop) -> Trained:
+    def train(self, world: World, start: Tensor, cohort: Cohort, mine: PartState, keys: Tensor,
+              tamper: Tamper | None, stop: Stop) -> TrainResult:
         shards, device, k = world.shards, world.device, self.bag
         total = self.steps_of(cohort.sizes, shards.largest)
         order = total.argsort(descending=True, stable=True)   # who rests first stands last: those at work are a prefix
@@ -109,7 +109,7 @@ class BagSGD(Local):
                 w[:a].addcmul_(g, alive[:, None], value=-self.lr)
                 taken[:a] += alive
                 loss[:a] += losses * alive
-        return Trained(w[back], (loss / taken.clamp(min=1))[back])
+        return TrainResult(w[back], (loss / taken.clamp(min=1))[back])
 
     def _gradient(self, world: World, w: Tensor, x: Tensor, known: Tensor, share: Tensor) -> tuple[Tensor, Tensor]:
         """The gradient [C, P] and the mean loss [C] of bags that count `share` [C, m]; rows x [C, m k, ...]."""
@@ -123,12 +123,12 @@ class BagSGD(Local):
 
     def misfits(self, e: Any) -> Iterator[str]:
         if not e.task.by_cross_entropy:
-            yield Problem(f"task = {e.task.name} has a custom loss, but local = bag_sgd compares class probabilities "
+            yield Problem(f"task = {e.task._title} has a custom loss, but local = BagSGD compares class probabilities "
                           "with label proportions", "choose a classification task, such as adult", "task")
         for f in e.fairness:
             if sends_statistics(f):
-                yield Problem(f"fairness = {f.name} needs the labels of individual samples, which are unknown with "
-                              "local = bag_sgd", "remove one of them", "fairness")
+                yield Problem(f"fairness = {f._title} needs the labels of individual samples, which are unknown with "
+                              "local = BagSGD", "remove one of them", "fairness")
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:
         sizes = plan.world.shards.train
@@ -147,7 +147,7 @@ class BagSGD(Local):
         if self.epsilon is not None:
             yield PrivacyNote("per-client metrics use the true labels, and epsilon does not cover them")
 
-    def figures(self, plan: Any, state: State) -> dict[str, float]:
+    def figures(self, plan: Any, state: RunState) -> dict[str, float]:
         """Return the bag loss on validation bags, which can be used to tune rho without individual labels."""
         world = plan.world
         first = held_out(world, plan.panel, self.bag)

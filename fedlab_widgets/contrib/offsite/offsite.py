@@ -18,7 +18,7 @@ from ...core.notes import Note, PrivacyNote
 from ...core.spec.part import OMIT_DEFAULT, part, slot
 from ...core.spec.problem import Problem
 from ...core.text import listed, size
-from ...core.types import Cohort, State, View
+from ...core.types import Cohort, RunState, View
 from ...core.world import World
 from ...parts.adapters.fine_tuning import FineTuning, restored_statistics
 from ...parts.distribute.frozen_once import FrozenOnce, frozen_bytes
@@ -83,7 +83,7 @@ class Offsite(FineTuning):
 
     def misfits(self, e: Any) -> Iterator[str]:
         if e.net != self:
-            yield Problem(f"net = {e.net.name} wraps an offsite model, so the tuned blocks could not be plugged back "
+            yield Problem(f"net = {e.net._title} wraps an offsite model, so the tuned blocks could not be plugged back "
                           "in", "set net to 'offsite', and put the other model into net.of")
 
     def build(self, inputs: torch.Size, outputs: int) -> Emulated:
@@ -105,7 +105,7 @@ class Offsite(FineTuning):
         return Emulated(net, self.ends)
 
     def _no_blocks(self) -> str:
-        return (f"net.of = {self.of.name} has fewer than 3 consecutive blocks; choose austen_transformer, or another "
+        return (f"net.of = {self.of._title} has fewer than 3 consecutive blocks; choose austen_transformer, or another "
                 "transformer with at least 3 layers")
 
     @property
@@ -130,7 +130,7 @@ class Offsite(FineTuning):
         if len(states) != len(blocks) or len({state.shape for state in states}) > 1:
             raise BadInput(self._no_blocks())
         if not tuned:
-            raise BadInput(f"net.of = {self.of.name} has no trainable weights in its first and last blocks, and "
+            raise BadInput(f"net.of = {self.of._title} has no trainable weights in its first and last blocks, and "
                            "offsite tunes only those; set net.of to the transformer itself")
         alike = linear_cka(states[self.ends + 1:][:len(module.withheld)])
         module.alike = alike.tolist()
@@ -171,10 +171,10 @@ class Offsite(FineTuning):
             yield f"net.kept = {self.kept} drops no block, so clients receive the full model; keep fewer"
         if not isinstance(e.distribute, FrozenOnce):
             yield (f"the communication cost excludes the emulator, {size(frozen_bytes(plan.world))} that each client "
-                   "downloads once; distribute = frozen_once counts it")
+                   "downloads once; distribute = FrozenOnce counts it")
         if plan.ledger is not None or e.local.protected_unit:
             yield PrivacyNote(
-                f"net = offsite builds its emulator with {len(plan.world.public.y):,} public samples, which belong "
+                f"net = Offsite builds its emulator with {len(plan.world.public.y):,} public samples, which belong "
                 "to no client and are not covered by epsilon")
 
     def headline(self) -> Headline:
@@ -182,11 +182,11 @@ class Offsite(FineTuning):
                         "Test loss of the full model with the tuned layers plugged in.", higher_is_better=False,
                         beside=Headline("zero_shot_loss", "Before tuning"), view="plugged in")
 
-    def figures(self, plan: Any, state: State) -> dict[str, float]:
+    def figures(self, plan: Any, state: RunState) -> dict[str, float]:
         scores = _scores(plan.world, state.model)
         return {f"{name}_{what}": value for name in ("plugged_in", "zero_shot") for what, value in scores[name].items()}
 
-    def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Any, state: RunState, cohort: Cohort) -> dict[str, View]:
         net, scores = plan.world.net, _scores(plan.world, state.model)
         numbers = [str(self.ends + 1 + i) for i in range(len(net.withheld))]
         return {

@@ -12,7 +12,7 @@ from ...core.data.model_io import map_tensors
 from ...core.errors import BadInput
 from ...core.spec.part import part, slot
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, State, View
+from ...core.types import Cohort, RunState, View
 from ...parts.adapters.fine_tuning import restored_statistics
 from ...parts.adapters.own_head import on_cpu
 from ...parts.net.base import Net
@@ -78,7 +78,7 @@ class AdapterPool(Net):
 
     def warm(self, module: Any, data: Data) -> None:
         if (model := language_model(module.net)) and model.checkpointing:
-            raise BadInput(f"net.of.gradient_checkpointing = True is not supported by net = {self.name}; set it to "
+            raise BadInput(f"net.of.gradient_checkpointing = True is not supported by net = {self._title}; set it to "
                            "False")
         self.of.warm(module.net, data)
         module.net.requires_grad_(False)
@@ -93,7 +93,7 @@ class AdapterPool(Net):
     def remarks(self, plan: Any) -> Iterator[str]:
         return frozen_base_warnings(self, self.of)
 
-    def _use(self, plan: Any, state: State) -> tuple[Tensor, Tensor]:
+    def _use(self, plan: Any, state: RunState) -> tuple[Tensor, Tensor]:
         """How the adapters share the test rows of each group [groups, entries]: means of their weights, and how many
         rows there are [groups, 1]."""
         world, data = plan.world, plan.world.data
@@ -106,7 +106,7 @@ class AdapterPool(Net):
         rows = nn.functional.one_hot(data.test_group[::step], len(data.groups)).to(weights)
         return rows.T @ weights / rows.sum(0)[:, None].clamp(min=1), rows.sum(0)[:, None]
 
-    def figures(self, plan: Any, state: State) -> dict[str, float]:
+    def figures(self, plan: Any, state: RunState) -> dict[str, float]:
         """Return `adapter_bits`, the mutual information in bits between a sample's adapters and its group."""
         if not isinstance(plan.world.net, Adapted) or len(plan.world.data.groups) < 2:
             return {}
@@ -115,7 +115,7 @@ class AdapterPool(Net):
         apart = torch.xlogy(use, use) - torch.xlogy(use, (share * use).sum(0))
         return {"adapter_bits": float((share * apart).sum()) / math.log(2)}
 
-    def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Any, state: RunState, cohort: Cohort) -> dict[str, View]:
         if not isinstance(plan.world.net, Adapted):
             return {}
         use, _ = self._use(plan, state)

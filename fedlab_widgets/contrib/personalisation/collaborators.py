@@ -7,10 +7,10 @@ from torch import Tensor
 from ...core.float64 import device_for
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Combined, Kind, Memory, Table, View
+from ...core.types import AggregationResult, ClientTable, Kind, PartState, View
 from ...parts.aggregate.base import Aggregate
 from ...parts.aggregate.row_math import gathered
-from ...parts.server.apply import Apply
+from ...parts.server.apply import ServerSGD
 from .mask_overlap import choose, overlaps
 
 SHOWN = 64   # clients, the first of them, whose overlaps are remembered, to be seen
@@ -55,7 +55,7 @@ class Collaborators(Aggregate):
 
     def init(self, world, space):
         none = torch.zeros(min(world.clients, SHOWN), dtype=torch.float64, device=device_for(world.device))
-        return Memory({"overlap": Table(world.clients, none), "chosen": Table(world.clients, none)})
+        return PartState({"overlap": ClientTable(world.clients, none), "chosen": ClientTable(world.clients, none)})
 
     def combine(self, world, total, weights, expected, cohort, mine):
         models, masks = gathered(total).chunk(2, dim=1)
@@ -71,23 +71,23 @@ class Collaborators(Aggregate):
         last = mine.own["overlap"]   # with those who did not come it stays as it was seen last
         learnt = {"overlap": _written(last, cohort.ids, near), "chosen": _written(0 * last, cohort.ids, chosen)}
         value, rows = torch.cat([common, masks.mean(0)]), torch.cat([rows, masks], dim=1)
-        return Combined(value, rows), Memory(learnt, mine.shared)
+        return AggregationResult(value, rows), PartState(learnt, mine.shared)
 
     def misfits(self, e):
         if "critical" not in {c.name for c in e.local.corrections}:
-            yield Problem("aggregate = collaborators needs each client's mask of critical parameters, which local = "
-                          f"{e.local.name} does not send", "set local.correct to 'critical' only", "local.correct")
+            yield Problem("aggregate = Collaborators needs each client's mask of critical parameters, which local = "
+                          f"{e.local._title} does not send", "set local.correct to 'critical' only", "local.correct")
         if not e.distribute.takes_rows:
-            yield Problem("aggregate = collaborators returns a personalised model to each client, which distribute = "
-                          f"{e.distribute.name} does not use", "set distribute to 'own_models'", "distribute")
-        if e.server != Apply():
-            yield Problem(f"server = {e.server.name} has no effect with aggregate = collaborators, because clients "
-                          "start from their own models", "set server to 'apply' with lr = 1", "server")
+            yield Problem("aggregate = Collaborators returns a personalised model to each client, which distribute = "
+                          f"{e.distribute._title} does not use", "set distribute to 'own_models'", "distribute")
+        if e.server != ServerSGD():
+            yield Problem(f"server = {e.server._title} has no effect with aggregate = Collaborators, because clients "
+                          "start from their own models", "set server to 'ServerSGD' with lr = 1", "server")
 
     def problems_with_data(self, plan):
         more = [block.name for block in plan.space.blocks if block.name not in ("update", "critical")]
         if more:
-            yield Problem("aggregate = collaborators combines only models and masks, and cannot use the extra block "
+            yield Problem("aggregate = Collaborators combines only models and masks, and cannot use the extra block "
                           f"{more[0]!r}", "remove the correction that sends it")
 
     def views(self, plan, state, cohort):

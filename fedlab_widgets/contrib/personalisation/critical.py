@@ -45,7 +45,7 @@ class Critical(Correct):
 
     def misfits(self, e):
         if not isinstance(e.aggregate, Collaborators):
-            yield Problem(f"local.correct = Critical sends a mask that aggregate = {e.aggregate.name} does not use",
+            yield Problem(f"local.correct = Critical sends a mask that aggregate = {e.aggregate._title} does not use",
                           "set aggregate to 'collaborators' and distribute to 'own_models', or remove the correction",
                           "aggregate")
 

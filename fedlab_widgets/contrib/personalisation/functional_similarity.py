@@ -11,12 +11,12 @@ from ...core.float64 import device_for, double
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, Combined, Memory, Space, State, Table, View, chunks_of
+from ...core.types import AggregationResult, ClientTable, Cohort, PartState, RunState, UpdateLayout, View, chunks_of
 from ...core.world import World
 from ...parts.aggregate.base import Aggregate
 from ...parts.aggregate.row_math import gathered
 from ...parts.net.gcn import graph_network, random_graph
-from ...parts.server.apply import Apply
+from ...parts.server.apply import ServerSGD
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
@@ -55,18 +55,18 @@ class FunctionalSimilarity(Aggregate):
                        description="inverse temperature of the similarity weights; 0 gives the plain mean")
     questions: int = Field(100, ge=1, le=10_000, description="number of random inputs on which models are compared")
 
-    def init(self, world: World, space: Space) -> Memory:
+    def init(self, world: World, space: UpdateLayout) -> PartState:
         none = torch.zeros(min(world.clients, SHOWN), dtype=torch.float64, device=device_for(world.device))
-        return Memory({"share": Table(world.clients, none)})
+        return PartState({"share": ClientTable(world.clients, none)})
 
     def combine(self, world: World, total: Any, weights: Tensor, expected: float, cohort: Cohort,
-                mine: Memory) -> tuple[Combined, Memory]:
+                mine: PartState) -> tuple[AggregationResult, PartState]:
         models = gathered(total)
         share = shares(self._answers(world, models[:, :world.sent.width]), self.tau, weights)
         value = (weights / weights.sum()).to(models) @ models
         seen, shown = torch.zeros_like(mine.own["share"]), cohort.ids < SHOWN
         seen[:, cohort.ids[shown].to(seen.device)] = share[:, shown.to(share.device)]
-        return Combined(value, share.to(models) @ models), Memory({"share": seen}, mine.shared)
+        return AggregationResult(value, share.to(models) @ models), PartState({"share": seen}, mine.shared)
 
     def _answers(self, world: World, sent: Tensor) -> Tensor:
         """What models with weights `sent` [C, width] answer to the questions: [C, B K]. Layers that stay at home, which
@@ -83,16 +83,16 @@ class FunctionalSimilarity(Aggregate):
 
     def misfits(self, e: Experiment) -> Iterator[str]:
         if not e.distribute.takes_rows:
-            yield Problem("aggregate = functional_similarity returns a personalised model to each client, which "
-                          f"distribute = {e.distribute.name} does not use", "set distribute to 'own_models'",
+            yield Problem("aggregate = FunctionalSimilarity returns a personalised model to each client, which "
+                          f"distribute = {e.distribute._title} does not use", "set distribute to 'own_models'",
                           "distribute")
-        if e.server != Apply():
-            yield Problem(f"server = {e.server.name} has no effect with aggregate = functional_similarity, because "
-                          "clients start from their own models", "set server to 'apply' with lr = 1", "server")
+        if e.server != ServerSGD():
+            yield Problem(f"server = {e.server._title} has no effect with aggregate = FunctionalSimilarity, because "
+                          "clients start from their own models", "set server to 'ServerSGD' with lr = 1", "server")
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
         if len(plan.world.data.x.shape) < 2:
-            yield Problem("aggregate = functional_similarity draws random inputs, so samples must be one tensor of a "
+            yield Problem("aggregate = FunctionalSimilarity draws random inputs, so samples must be one tensor of a "
                           "fixed shape", "choose another aggregator")
 
     def remarks(self, plan: Plan) -> Iterator[str]:
@@ -100,7 +100,7 @@ class FunctionalSimilarity(Aggregate):
         if self.tau == 0:
             yield "aggregate.tau = 0 gives all clients the plain mean; increase it for personalised models"
 
-    def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         seen = state.memory["aggregate"].of(torch.arange(min(plan.world.clients, SHOWN))).own["share"]
         return {"similarity": View(
             "matrix", "Similarity weights",

@@ -20,7 +20,7 @@ from ...parts.partition.natural import Natural
 from ...parts.partition.permuted_labels import PermutedLabels
 from ...parts.task.benchmarks.counties import Counties
 from ...parts.task.benchmarks.opposed_communities import OpposedCommunities
-from ...parts.task.benchmarks.shipped import Digits, Mnist
+from ...parts.task.benchmarks.shipped import MNIST, Digits
 from .adapter_pool import AdapterPool
 from .collaborators import Collaborators
 from .critical import Critical
@@ -74,7 +74,7 @@ enter(
     "fedins", "Instance-adaptive inference: each sample selects a few adapters on a frozen model.",
     "Feng et al. (2023)", label="FedIns", defines="net",
     differences="Chosen adapters are weighted by similarity, and keys do not learn through the paper's pull term.",
-    task=Mnist(), partition=Distorted(kinds=3, of=IID(clients=4)),
+    task=MNIST(), partition=Distorted(kinds=3, of=IID(clients=4)),
     net=AdapterPool(of=WarmStart(of=MLP(hidden=(128,)), rows=1000, steps=300), entries=16, chosen=3),
     local=SGD(lr=2.0, steps=30, batch=64), aggregate=Mean(weights="uniform"), rounds=20,
 )

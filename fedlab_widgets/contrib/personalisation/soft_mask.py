@@ -10,7 +10,7 @@ from ...core.data.client_data import Data
 from ...core.data.model_io import arguments
 from ...core.errors import BadInput
 from ...core.spec.part import part, slot
-from ...core.types import Cohort, State, View
+from ...core.types import Cohort, RunState, View
 from ...parts.net.base import Net
 from ...parts.net.mlp import MLP
 
@@ -57,7 +57,7 @@ class SoftMask(Net):
     def build(self, inputs: torch.Size, outputs: int) -> nn.Module:
         net = self.of.build(inputs, outputs)
         if not all(weight.requires_grad for weight in net.parameters()):
-            raise BadInput(f"net = soft_mask cannot mask {self.of.name}, which has frozen weights; make all of them "
+            raise BadInput(f"net = SoftMask cannot mask {self.of._title}, which has frozen weights; make all of them "
                            "trainable, or choose another net.of")
         return Scaled(net, self.cut)
 
@@ -68,7 +68,7 @@ class SoftMask(Net):
     def warm(self, module: nn.Module, data: Data) -> None:
         self.of.warm(module.net, data)
 
-    def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         world = plan.world
         rows = plan.experiment.distribute.start(world, state, torch.arange(min(world.clients, SHOWN)))
         used = world.layout.columns(("mask.*",)).take(rows).abs() >= self.cut

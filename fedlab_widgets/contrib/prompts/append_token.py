@@ -7,7 +7,7 @@ from torch import Tensor
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Kind, Memory, State
+from ...core.types import Kind, PartState, RunState
 from ...core.world import World
 from ...parts.server.base import Server
 from .text_prompt import TextPrompt, prompted, turn
@@ -25,10 +25,11 @@ class AppendToken(Server):
     Raises BadInput without `TokenVote`. Source: Hong et al. (2024a).
     """
 
-    when = "with local = token_vote"
+    when = "with local = TokenVote"
     takes = frozenset({Kind.COUNTS})
 
-    def step(self, world: World, state: State, value: dict[str, Tensor], memory: Memory) -> tuple[Tensor, Memory]:
+    def step(self, world: World, state: RunState, value: dict[str, Tensor], memory: PartState) -> tuple[Tensor,
+                                                                                                        PartState]:
         model, now = state.model.clone(), turn(world, state.round)
         held, spec = world.layout.views(model), prompted(world).spec
         most, winner = value["votes"][:spec.candidates if now is None else None].max(0)
@@ -40,7 +41,7 @@ class AppendToken(Server):
 
     def misfits(self, e: Any) -> Iterator[str]:
         if not isinstance(e.local, TokenVote):
-            yield Problem(f"server = append_token counts votes for tokens, but local = {e.local.name} sends none",
+            yield Problem(f"server = AppendToken counts votes for tokens, but local = {e.local._title} sends none",
                           "set local to 'token_vote' and net to 'text_prompt'", "local")
 
     def example(self) -> dict[str, Any]:

@@ -23,7 +23,7 @@ from .text_prompt import Prompted, TextPrompt, prompted
 def prompt(run: StoredRun) -> str:
     """See `Run.prompt`."""
     if not isinstance(run.experiment.net, TextPrompt):
-        raise BadInput(f"net = {run.experiment.net.name} of this run is not a prompt; run the recipe 'dp-opt'")
+        raise BadInput(f"net = {run.experiment.net._title} of this run is not a prompt; run the recipe 'dp-opt'")
     if run.status == "finished":   # the record has it, also where rows and language model are not at hand
         return run.views["prompt"][-1][1].values[0][1]
     with cpu_only(run.events):

@@ -15,7 +15,7 @@ from ...core.notes import PrivacyNote
 from ...core.random import noise
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, Kind, Memory, State, View
+from ...core.types import Cohort, Kind, PartState, RunState, View
 from ...core.world import World
 from ...parts.privatise.base import Privatise
 from ...parts.privatise.clipping import OUTSIDE
@@ -53,13 +53,13 @@ class LimitedDomain(Privatise):
     delta: float = Field(1e-5, ge=1e-12, lt=1, description="delta of the guarantee; keep it well below 1 / clients")
     finalists: int = Field(10, ge=1, le=1000, description="number of top-voted tokens that can win")
 
-    def init(self, world: World, expected: float, width: int) -> Memory:
+    def init(self, world: World, expected: float, width: int) -> PartState:
         zero = torch.zeros(2, dtype=world.dtype, device=world.device)
-        return Memory(shared={"votes held": zero[0].clone(), "leader and bar": zero})
+        return PartState(shared={"votes held": zero[0].clone(), "leader and bar": zero})
 
     def ledger(self, sampling: Any, clients: int, rounds: int) -> Any:
         if not (isinstance(sampling, Everyone) or isinstance(sampling, PoissonSampling) and sampling.cap is None):
-            raise BadInput("privatise = limited_domain cannot account for this schedule.sampler, where one client may "
+            raise BadInput("privatise = LimitedDomain cannot account for this schedule.sampler, where one client may "
                            "take the place of another; choose PoissonSampler without a cap, or AllClients")
         q = getattr(sampling, "q", 1.0)
 
@@ -73,7 +73,7 @@ class LimitedDomain(Privatise):
                            f"{ledger.epsilon(1):.3g}; raise it above that, or lower privatise.vote_epsilon")
         return ledger.within(self.epsilon, rounds)
 
-    def bound(self, rows: Tensor, mine: Memory) -> Tensor:
+    def bound(self, rows: Tensor, mine: PartState) -> Tensor:
         most, token = rows.max(1, keepdim=True)
         return torch.zeros_like(rows).scatter(1, token, most.clamp(0, 1))
 
@@ -83,15 +83,16 @@ class LimitedDomain(Privatise):
         k = min(self.finalists, len(counts) - 1)
         return tokens[:k], torch.cat([ranked[:k], ranked[k:k + 1] + _margin(ledger)])
 
-    def noise(self, total: Tensor, ledger: Any, sensitivity: float, key: Tensor, mine: Memory) -> tuple[Tensor, Memory]:
+    def noise(self, total: Tensor, ledger: Any, sensitivity: float, key: Tensor, mine: PartState) -> tuple[Tensor,
+                                                                                                           PartState]:
         tokens, counts = self.contest(total, ledger)
         gumbel = -(-noise.precise_uniforms(key.to(total.device), len(counts)).log()).log()
         won = torch.arange(len(tokens), device=total.device) == (counts + ledger.noise_multiplier * gumbel).argmax()
         held = mine.shared["votes held"] + 1
         return (torch.zeros_like(total).scatter(0, tokens, (won & (held <= ledger.votes)).to(total)),
-                Memory(shared={"votes held": held, "leader and bar": counts[::len(tokens)].to(total).contiguous()}))
+                PartState(shared={"votes held": held, "leader and bar": counts[::len(tokens)].to(total).contiguous()}))
 
-    def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Any, state: RunState, cohort: Cohort) -> dict[str, View]:
         if state.round > plan.ledger.votes:
             return {}
         return {"vote": View("lines", "Votes for the leading token",
@@ -101,8 +102,8 @@ class LimitedDomain(Privatise):
 
     def misfits(self, e: Any) -> Iterator[str]:
         if not isinstance(e.local, TokenVote):
-            yield Problem(f"privatise = limited_domain releases the winner of a vote, but local = {e.local.name} does "
-                          "not vote", "set local to 'token_vote', or privatise to 'gaussian'", "local")
+            yield Problem(f"privatise = LimitedDomain releases the winner of a vote, but local = {e.local._title} does "
+                          "not vote", "set local to 'token_vote', or privatise to 'CentralDP'", "local")
 
     def notes(self, ledger: Any, clients: int, width: int, expected: float) -> Iterator[str]:
         if expected < 2 * _margin(ledger):

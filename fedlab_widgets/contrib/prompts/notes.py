@@ -9,10 +9,7 @@ from ...core.data.client_data import Data
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...parts.task.base import Classification
-from ...parts.task.texts import from_texts
-from ...readers.text.byte_texts import as_rows, as_texts
-
-__all__ = ["Notes", "as_rows", "as_texts", "from_texts"]   # older programs import the functions from here
+from ...readers.text.byte_texts import as_rows
 
 WHO = ("she has a", "he has a", "my aunt has a")
 ADVICE = {"cough": "tea", "fever": "bed", "cold": "soup", "pain": "rest"}

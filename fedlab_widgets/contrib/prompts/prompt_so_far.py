@@ -8,14 +8,14 @@ from torch import Tensor
 from ...core.messages import for_sampled
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, State
+from ...core.types import Cohort, RunState
 from ...core.world import World
-from ...parts.distribute.metered import Metered
+from ...parts.distribute.base import Distribute
 from .text_prompt import TextPrompt, prompted, turn
 
 
 @part
-class PromptSoFar(Metered):
+class PromptSoFar(Distribute):
     """Send clients only the current prompt; they already have the language model.
 
     Clients start from the model [P], viewed as [C, P] without a copy. Each token of the current candidate, and an end
@@ -25,10 +25,10 @@ class PromptSoFar(Metered):
     """
 
     label = "Current prompt"
-    when = "with net = text_prompt"
+    when = "with net = TextPrompt"
     certain = False
 
-    def start(self, world: World, state: State, ids: Tensor) -> Tensor:
+    def start(self, world: World, state: RunState, ids: Tensor) -> Tensor:
         return state.model.expand(len(ids), -1)
 
     def price(self, world: World) -> int:
@@ -39,14 +39,14 @@ class PromptSoFar(Metered):
         chosen = _bytes(world, spec.candidates * (min(each, spec.length) + 1)) * (spec.candidates > 1)
         return round((written + chosen) / world.rounds)
 
-    def downloads(self, plan: Any, state: State, cohort: Cohort) -> int:
+    def downloads(self, plan: Any, state: RunState, cohort: Cohort) -> int:
         tokens, now = plan.world.layout.views(state.model)["tokens"], turn(plan.world, cohort.round)
         sent = tokens if now is None else tokens[now:now + 1]
         return for_sampled(cohort, _bytes(plan.world, int(sent.count_nonzero()) + len(sent)))
 
     def misfits(self, e: Any) -> Iterator[str]:
         if not isinstance(e.net, TextPrompt):
-            yield Problem(f"distribute = prompt_so_far sends a prompt, but net = {e.net.name} is not one",
+            yield Problem(f"distribute = PromptSoFar sends a prompt, but net = {e.net._title} is not one",
                           "set distribute to 'broadcast'", "net")
 
     def example(self) -> dict[str, Any]:

@@ -5,8 +5,8 @@ from ...experiments.recipes.book import group
 from ...parts.aggregate.mean import Mean
 from ...parts.evaluate.accuracy import Accuracy
 from ...parts.partition.natural import Natural
-from ...parts.schedule.lockstep import Lockstep
-from ...parts.schedule.samplers import Poisson
+from ...parts.schedule.lockstep import Synchronous
+from ...parts.schedule.samplers import PoissonSampler
 from .append_token import AppendToken
 from .limited_domain import LimitedDomain
 from .notes import Notes
@@ -21,7 +21,7 @@ enter(
     "Hong et al. (2024a)", label="DP-OPT",
     differences=("Voters are clients instead of subsets of one owner's data, and the default language model is a toy. "
                  "The same model reads the prompt, unless net.reader names a larger one."),
-    task=Notes(), partition=Natural(), net=TextPrompt(), schedule=Lockstep(sampler=Poisson(q=0.05)),
+    task=Notes(), partition=Natural(), net=TextPrompt(), schedule=Synchronous(sampler=PoissonSampler(q=0.05)),
     distribute=PromptSoFar(), local=TokenVote(), privatise=LimitedDomain(),
     aggregate=Mean(weights="uniform", denominator="expected"), server=AppendToken(), rounds=100,
     evaluate=Evaluation(readings=(Accuracy(),)),

@@ -13,7 +13,7 @@ from ...core.errors import BadInput
 from ...core.notes import Note
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, State, View
+from ...core.types import Cohort, RunState, View
 from ...core.world import World
 from ...parts.net.base import Net
 from ...parts.net.special_modules import TextReader
@@ -134,7 +134,7 @@ class TextPrompt(Net):
     def warm(self, module: Any, data: Data) -> None:
         raw, module.labels = 256 * data.x[:1000], data.labels
         if raw.dim() != 2 or bool(((raw != raw.round()) | (raw < 0) | (raw > 255)).any()):
-            raise BadInput("net = text_prompt needs text, but the samples are not text; choose task=notes or create a "
+            raise BadInput("net = TextPrompt needs text, but the samples are not text; choose task=notes or create a "
                            "task with fl.from_texts, and use a partition that does not transform samples")
         for field, model in (("writer", module.writer), ("reader", module.reader)):
             words = model.endings(data.labels)
@@ -146,11 +146,11 @@ class TextPrompt(Net):
             raise BadInput(f"net.candidates = {self.candidates} exceeds the vocabulary that a vote can encode; use 1 "
                            f"to {module.writer.tokens}")
 
-    def figures(self, plan: Any, state: State) -> dict[str, float]:
+    def figures(self, plan: Any, state: RunState) -> dict[str, float]:
         prompt = prompted(plan.world).prompt(**plan.world.layout.views(state.model))
         return {"prompt_bytes": float(len(prompt.encode()))}
 
-    def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Any, state: RunState, cohort: Cohort) -> dict[str, View]:
         net, held, now = prompted(plan.world), plan.world.layout.views(state.model), turn(plan.world, state.round)
         text = net.prompt(**held) if now is None else net.writer.decode(net.written(held["tokens"])[now])
         about = ("one vote per token; this text is all that is learned" if self.candidates == 1 else
@@ -162,7 +162,7 @@ class TextPrompt(Net):
         from .token_vote import TokenVote  # which imports this
 
         if not isinstance(e.local, TokenVote):
-            yield Problem(f"net = text_prompt has no gradient, but local = {e.local.name} does not vote for tokens",
+            yield Problem(f"net = TextPrompt has no gradient, but local = {e.local._title} does not vote for tokens",
                           "set local to 'token_vote' and server to 'append_token', or net to 'mlp'", "local")
         if self.candidates > 1 and e.rounds <= self.candidates:
             yield Problem(f"rounds = {e.rounds} is too few to write net.candidates = {self.candidates} prompts and "

@@ -11,11 +11,11 @@ from ...core.messages import Message
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Block, Cohort, Interrupted, Kind, Memory, Space, Stop, Tamper, Trained
+from ...core.types import Block, Cohort, Interrupted, Kind, PartState, Stop, Tamper, TrainResult, UpdateLayout
 from ...core.world import World
 from ...parts.distribute.broadcast import Broadcast
+from ...parts.local.base import Local
 from ...parts.local.batches import batches
-from ...parts.local.server_step import ServerStep
 from ...readers.text.byte_texts import as_texts
 from ..heavy_hitters.prefixes import as_bits, numbers
 from .frozen_models import FrozenModel, Tokens
@@ -30,7 +30,7 @@ def finished(writer: FrozenModel, prompt: Tokens) -> tuple[str, Tokens]:
 
 
 @part
-class TokenVote(ServerStep):
+class TokenVote(Local):
     """Show the language model a few of a client's samples and vote for the next token of the prompt.
 
     The weights [C, P] are not trained. A client evaluates the prompt's complete lines on some of its samples, and shows
@@ -44,7 +44,7 @@ class TokenVote(ServerStep):
     """
 
     label = "Token vote (DP-OPT)"
-    when = "to write a prompt, with net = text_prompt"
+    when = "to write a prompt, with net = TextPrompt"
     kind = Kind.BITS
 
     examples: int = Field(5, ge=1, le=100, description="number of samples that a client uses per vote")
@@ -64,19 +64,19 @@ class TokenVote(ServerStep):
     def messages(self, e: Any) -> Iterator[Message]:
         yield Message("update", content="a vote for the next token")
 
-    def gives(self, world: World) -> Space:
+    def gives(self, world: World) -> UpdateLayout:
         bits = (prompted(world).writer.tokens - 1).bit_length()
-        return Space((Block("update", 0, Kind.BITS), Block("vote", bits, Kind.BITS)))
+        return UpdateLayout((Block("update", 0, Kind.BITS), Block("vote", bits, Kind.BITS)))
 
-    def meant(self, world: World) -> Space:
-        return Space((Block("update", 0, Kind.COUNTS),
+    def meant(self, world: World) -> UpdateLayout:
+        return UpdateLayout((Block("update", 0, Kind.COUNTS),
                       Block("votes", prompted(world).writer.tokens, Kind.COUNTS, weighted=True)))
 
     def steps_of(self, sizes: Tensor, largest: int) -> Tensor:
         return (sizes > 0).long()
 
-    def train(self, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor, tamper: Tamper | None,
-              stop: Stop) -> Trained:
+    def train(self, world: World, start: Tensor, cohort: Cohort, mine: PartState, keys: Tensor, tamper: Tamper | None,
+              stop: Stop) -> TrainResult:
         if stop():
             raise Interrupted
         net, now, keys = prompted(world), turn(world, cohort.round), keys.cpu()
@@ -106,7 +106,7 @@ class TokenVote(ServerStep):
                     for i, prompt in enumerate(prompts)]
             vote = self._drawn(writer.chances(read, net.spec.copying), seeds.fold(keys, -1))
         bits = as_bits(vote.to(world.device), self.gives(world).width, start)
-        return Trained(start, loss.to(start), {"update": start[:, :0], "vote": bits})
+        return TrainResult(start, loss.to(start), {"update": start[:, :0], "vote": bits})
 
     def _read(self, writer: FrozenModel, examples: str, lines: str, begun: Tokens) -> Tokens:
         text = examples.join(piece.replace("{prompt}", lines) for piece in self.template.split("{examples}"))
@@ -119,25 +119,25 @@ class TokenVote(ServerStep):
         ends = ((chances / chances.amax(1, keepdim=True)).log() / self.temperature).softmax(1).cumsum(1)
         return (ends[:, :-1] <= seeds.uniforms(keys, 1, torch.float64)).sum(1)
 
-    def replay(self, world: World, rows: Tensor, cohort: Cohort, memory: Memory) -> Tensor:
+    def replay(self, world: World, rows: Tensor, cohort: Cohort, memory: PartState) -> Tensor:
         named = numbers(rows)[:, None] == torch.arange(self.meant(world).width, device=rows.device)
         return named * (cohort.sizes[:, None] > 0).to(rows)
 
-    def settle(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> dict[str, Tensor]:
+    def settle(self, world: World, value: dict[str, Tensor], memory: PartState, share: float) -> dict[str, Tensor]:
         return {"update": value["votes"].new_zeros(world.sent.width), "votes": value["votes"]}
 
     def misfits(self, e: Any) -> Iterator[str]:
         from .append_token import AppendToken  # which imports this
 
         if not isinstance(e.net, TextPrompt) or not isinstance(e.server, AppendToken):
-            yield Problem(f"local = token_vote votes for the tokens of a prompt, but net = {e.net.name} with server = "
-                          f"{e.server.name} writes none", "set net to 'text_prompt' and server to 'append_token'",
+            yield Problem(f"local = TokenVote votes for the tokens of a prompt, but net = {e.net._title} with server = "
+                          f"{e.server._title} writes none", "set net to 'text_prompt' and server to 'append_token'",
                           "net server")
         if not e.schedule.in_step:
-            yield Problem(f"schedule = {e.schedule.name} delivers votes after their token has been written",
-                          "set schedule to 'lockstep'", "schedule")
+            yield Problem(f"schedule = {e.schedule._title} delivers votes after their token has been written",
+                          "set schedule to 'Synchronous'", "schedule")
         if e.own_models or not isinstance(e.distribute, (PromptSoFar, Broadcast)):
-            yield Problem("local = token_vote writes one global prompt, which clients must receive unchanged",
+            yield Problem("local = TokenVote writes one global prompt, which clients must receive unchanged",
                           "set distribute to 'prompt_so_far', and remove personalise", "distribute")
 
     def example(self) -> dict[str, Any]:

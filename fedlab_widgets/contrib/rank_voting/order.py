@@ -4,13 +4,13 @@ from ...core.payload_bytes import native_price
 from ...core.ranking import ballot
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...parts.distribute.metered import Metered
+from ...parts.distribute.base import Distribute
 from . import EXAMPLE
 from .scores_by_rank import ScoresByRank
 
 
 @part
-class Order(Metered):
+class Order(Distribute):
     """Send clients only the ranking of the scores, from which they rebuild the global model (FRL).
 
     All clients start from the global scores [P]. A tensor of n scores costs `n ceil(log2 n)` bits, with the total
@@ -22,11 +22,11 @@ class Order(Metered):
     """
 
     label = "Score ranking (FRL)"
-    when = "with server = scores_by_rank, whose model is a ranking of scores that clients know"
+    when = "with server = ScoresByRank, whose model is a ranking of scores that clients know"
 
     def misfits(self, e):
         if not isinstance(e.server, ScoresByRank):
-            yield Problem(f"distribute = order sends only a ranking of fixed scores, but server = {e.server.name} "
+            yield Problem(f"distribute = Order sends only a ranking of fixed scores, but server = {e.server._title} "
                           "produces new scores", "set server to 'scores_by_rank', or distribute to 'broadcast'",
                           "server")
 

@@ -7,7 +7,7 @@ from pydantic import Field
 from ...core.ranking import ballot, places
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Kind, Memory, Space
+from ...core.types import Kind, PartState, UpdateLayout
 from ...parts.local.base import Local
 from ...parts.local.sgd import SGD
 from . import EXAMPLE
@@ -30,7 +30,7 @@ class RankSGD(Local):
     """
 
     label = "Score ranking (FRL)"
-    when = "with net = super_mask, when clients may be malicious and each should have only one vote"
+    when = "with net = SuperMask, when clients may be malicious and each should have only one vote"
     heeds_fairness = True
     kind = Kind.RANKS
     only_with = {"lr_end": ("schedule", "linear", "cosine")}
@@ -51,18 +51,18 @@ class RankSGD(Local):
                    weight_decay=self.weight_decay, schedule=self.schedule, lr_end=self.lr_end)
 
     def gives(self, world):
-        return Space((ballot(world.layout, world.sent),))
+        return UpdateLayout((ballot(world.layout, world.sent),))
 
     def misfits(self, e):
         if not isinstance(e.net, SuperMask):
-            yield Problem(f"local = rank_sgd ranks the scores of a supermask, but net = {e.net.name} has none",
+            yield Problem(f"local = RankSGD ranks the scores of a supermask, but net = {e.net._title} has none",
                           "set net to 'super_mask', or local to 'sgd'", "net")
 
     def steps_of(self, sizes, largest):
         return self._sgd.steps_of(sizes, largest)
 
     def train(self, world, start, cohort, mine, keys, tamper, stop):
-        trained = self._sgd.train(world, start, cohort, Memory(), keys, tamper, stop)
+        trained = self._sgd.train(world, start, cohort, PartState(), keys, tamper, stop)
         scores = world.sent.take(trained.end)
         if not bool(torch.isfinite(scores).all()):   # they could be ranked, and nobody would see it
             raise FloatingPointError

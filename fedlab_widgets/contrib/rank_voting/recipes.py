@@ -26,4 +26,4 @@ enter(
 
 compose("frl-reputation", "FRL in which clients that disagree with the vote lose weight and are excluded.", "frl",
         label="FRL + reputation",
-        attack=ReverseRanks(liars=0.3), aggregate=Reputation(then=Mean(weights="uniform"), alpha=0.5, patience=3))
+        attack=ReverseRanks(malicious=0.3), aggregate=Reputation(then=Mean(weights="uniform"), alpha=0.5, patience=3))

@@ -5,7 +5,7 @@ import torch
 from ...core.ranking import at_places, ballot, kept, names, places
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Kind, Memory, View
+from ...core.types import Kind, PartState, View
 from ...parts.server.base import Server
 from . import EXAMPLE
 from .super_mask import Masked
@@ -29,21 +29,21 @@ class ScoresByRank(Server):
     """
 
     label = "Scores by rank (FRL)"
-    when = "with local = rank_sgd, whose clients send rankings"
+    when = "with local = RankSGD, whose clients send rankings"
 
     takes: ClassVar = frozenset({Kind.RANKS})
 
     def problems_with_data(self, plan):
         if not isinstance(plan.world.net, Masked):
-            yield Problem("server = scores_by_rank sorts the scores of a supermask, but net = "
-                          f"{plan.experiment.net.name} has none", "set net to 'super_mask', or server to 'apply'",
+            yield Problem("server = ScoresByRank sorts the scores of a supermask, but net = "
+                          f"{plan.experiment.net._title} has none", "set net to 'super_mask', or server to 'ServerSGD'",
                           "net")
 
     def init(self, world):
         scores = world.sent.take(world.layout.flatten(world.net, world.dtype, world.device))
         sizes = ballot(world.layout, world.sent).sizes
         none = scores.new_zeros(len(sizes))
-        return Memory(shared={"sorted": torch.cat([s.sort().values for s in scores.split(sizes)]), "agreement": none,
+        return PartState(shared={"sorted": torch.cat([s.sort().values for s in scores.split(sizes)]), "agreement": none,
                               "overlap": none})
 
     def step(self, world, state, value, memory):
@@ -57,7 +57,7 @@ class ScoresByRank(Server):
             overlap.append(((a >= n - k) & (b >= n - k)).sum() / k)
         scores = at_places(memory.shared["sorted"], now, sizes)
         figures = {"agreement": torch.stack(agreement), "overlap": torch.stack(overlap).to(votes)}
-        return world.sent.put(scores, into=state.model), Memory(shared=memory.shared | figures)
+        return world.sent.put(scores, into=state.model), PartState(shared=memory.shared | figures)
 
     def views(self, plan, state, cohort):
         layers = tuple(name.removeprefix("net.") for name in names(plan.world.layout, plan.world.sent))

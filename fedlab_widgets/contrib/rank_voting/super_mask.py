@@ -64,10 +64,10 @@ class SuperMask(Net):
         for module in net.modules():
             for name, tensor in list(module.named_parameters(recurse=False)):
                 if not tensor.requires_grad:
-                    raise BadInput(f"net = super_mask cannot mask {self.of.name}, which has frozen weights; make all "
+                    raise BadInput(f"net = SuperMask cannot mask {self.of._title}, which has frozen weights; make all "
                                    "of them trainable, or choose another net.of")
                 if tensor.dim() < 2 and not isinstance(module, BARE):
-                    raise BadInput(f"net = super_mask masks matrices, but {self.of.name} has a vector {name!r} of "
+                    raise BadInput(f"net = SuperMask masks matrices, but {self.of._title} has a vector {name!r} of "
                                    f"{tensor.numel()} values; set net.of to mlp, cnn or logistic")
                 if tensor.dim() < 2:
                     setattr(module, name, None)

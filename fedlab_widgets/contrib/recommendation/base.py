@@ -48,12 +48,14 @@ class Recommender(fl.Local):
 
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
         if not isinstance(e.task, fl.Recommendation):
-            yield fl.Problem(f"local = {self.name} needs interactions between users and items, but task = "
-                             f"{e.task.name}", "set task to 'web_visits', or use fl.from_interactions", "task")
+            yield fl.Problem(f"local = {type(self).__name__} needs interactions between users and items, but task = "
+                             f"{type(e.task).__name__}", "set task to 'web_visits', or use fl.from_interactions",
+                             "task")
         if self.needs_net not in ("", e.net.name):
-            yield Problem(f"local = {self.name} cannot train net = {e.net.name}", f"set net to {self.needs_net!r}",
+            yield Problem(f"local = {type(self).__name__} cannot train net = {type(e.net).__name__}",
+                          f"set net to {self.needs_net!r}",
                           "net")
         poisons = e.attack if e.attack is not None and implements(e.attack, "poison") else None
         for part in filter(None, (poisons, e.personalise, *e.fairness, *e.probe)):
-            yield fl.Problem(f"{part.slot} = {part.name} works on a model's predictions for samples, which local = "
-                             f"{self.name} does not make", f"remove {part.slot}")
+            yield fl.Problem(f"{part.slot} = {type(part).__name__} works on a model's predictions for samples, which "
+                             f"local = {type(self).__name__} does not make", f"remove {part.slot}")

@@ -104,21 +104,22 @@ class ClickLogGossip(fl.Recommender):
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
         yield from super().misfits(e)
         if getattr(e.distribute, "layers", ()) != ("*",) or e.distribute.keeps_models:
-            yield fl.Problem(f"local = {self.name} keeps each peer's ranking local, which distribute = "
-                             f"{e.distribute.name} does not with these settings",
-                             "set distribute to 'keep_layers' with all layers", "distribute")
+            yield fl.Problem(f"local = {type(self).__name__} keeps each peer's ranking local, which distribute = "
+                             f"{type(e.distribute).__name__} does not with these settings",
+                             "set distribute to 'LocalLayers' with all layers", "distribute")
         if e.attack is not None:
-            yield fl.Problem(f"attack = {e.attack.name} alters updates, and local = {self.name} sends none",
+            yield fl.Problem(f"attack = {type(e.attack).__name__} alters updates, and local = {type(self).__name__} "
+                             "sends none",
                              "remove attack", "attack")
 
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
         if plan.world.clients > MOST_PEERS:
-            yield fl.Problem(f"local = {self.name} simulates at most {MOST_PEERS:,} peers, but the task has "
+            yield fl.Problem(f"local = {type(self).__name__} simulates at most {MOST_PEERS:,} peers, but the task has "
                              f"{plan.world.clients:,} users", "use a sample of them, or the recipe 'federated-mf'")
 
     def example(self) -> dict[str, Any]:
         return {"task": {"part": "web_visits", "min_visits": 22}, "partition": "natural",
-                "net": "item_scores", "local": self.name, "distribute": "keep_layers"}
+                "net": "item_scores", "local": self.name, "distribute": "local_layers"}
 
     def phrase(self) -> str:
         return ("one pull of click logs from a random known peer, and a ranking by the clicks of similar peers "

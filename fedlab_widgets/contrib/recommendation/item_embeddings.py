@@ -50,7 +50,7 @@ class ItemEmbeddings(fl.Net):
 
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
         if not isinstance(e.local, fl.Recommender):
-            yield fl.Problem(f"net = {self.name} cannot be trained by local = {e.local.name}",
+            yield fl.Problem(f"net = {type(self).__name__} cannot be trained by local = {type(e.local).__name__}",
                              "set local to 'implicit_mf'", "local")
 
     def moot(self, e: fl.Experiment) -> dict[str, Any]:

@@ -36,12 +36,12 @@ class ItemScores(fl.Net):
 
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
         if not isinstance(e.task, fl.Recommendation):
-            yield fl.Problem(f"net = {self.name} ranks items, but task = {e.task.name} has none",
+            yield fl.Problem(f"net = {type(self).__name__} ranks items, but task = {type(e.task).__name__} has none",
                              "set task to 'web_visits', or use fl.from_interactions", "task")
 
     def example(self) -> dict[str, Any]:
         return {"task": {"part": "web_visits", "min_visits": 22}, "partition": "natural",
-                "net": "item_scores", "local": "click_log_gossip", "distribute": "keep_layers"}
+                "net": "item_scores", "local": "click_log_gossip", "distribute": "local_layers"}
 
     def phrase(self) -> str:
         return "one score per item"

@@ -3,10 +3,10 @@
 from ...experiments.experiment import Evaluation
 from ...experiments.recipes.book import group
 from ...parts.aggregate.mean import Mean
-from ...parts.distribute.keep_layers import KeepLayers
+from ...parts.distribute.keep_layers import LocalLayers
 from ...parts.evaluate.accuracy import Accuracy
-from ...parts.schedule.lockstep import Lockstep
-from ...parts.schedule.samplers import Fixed
+from ...parts.schedule.lockstep import Synchronous
+from ...parts.schedule.samplers import UniformSampler
 from ...parts.server.adaptive import Adaptive
 from ...parts.task.benchmarks.web_visits import WebVisits
 from .click_log_search import ClickLogSearch
@@ -16,7 +16,7 @@ from .item_scores import ItemScores
 
 enter = group("recommendation")
 
-FACTORISATION = {"task": WebVisits(), "schedule": Lockstep(sampler=Fixed(m=100)), "local": ImplicitMF(),
+FACTORISATION = {"task": WebVisits(), "schedule": Synchronous(sampler=UniformSampler(m=100)), "local": ImplicitMF(),
                  "aggregate": Mean(weights="uniform"), "server": Adaptive(lr=0.03), "rounds": 60,
                  "evaluate": Evaluation(every=5, readings=(Accuracy(),))}
 
@@ -40,5 +40,5 @@ enter(
     differences=("From the paper: pull gossip, the similarity and the ranking formula. Ours: real clicks are replayed "
                  "with simulated queries, so rankings do not affect later clicks, and all peers pull once per round. "
                  "The random swaps of results and the Sybil attacks are missing."),
-    task=WebVisits(primary_metric="ndcg"), net=ItemScores(), distribute=KeepLayers(), local=ClickLogSearch(),
+    task=WebVisits(primary_metric="ndcg"), net=ItemScores(), distribute=LocalLayers(), local=ClickLogSearch(),
     rounds=20, evaluate=Evaluation(every=2, readings=(Accuracy(),)))

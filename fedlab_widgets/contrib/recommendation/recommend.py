@@ -12,7 +12,7 @@ from torch import Tensor
 from ...core.errors import BadInput
 from ...core.identifiers import matcher
 from ...core.threads import one_thread
-from ...core.types import State
+from ...core.types import RunState
 from ...core.user_code.cpu_only import cpu_only
 from ...engine.plan import Plan
 from ...parts.task.ranking_metrics import top_items
@@ -36,8 +36,8 @@ def recommend(run: StoredRun, users: Any, k: int | None, history: Any, exclude: 
 
     task = run.experiment.task
     if not isinstance(task, Recommendation):
-        raise BadInput(f"task = {task.name} of this run has no items to recommend; use run.predict, or run the recipe "
-                       "'federated-mf'")
+        raise BadInput(f"task = {task._title} of this run has no items to recommend; use run.predict, or run the "
+                       "recipe 'federated-mf'")
     k = task.k if k is None else k
     if isinstance(k, bool) or not isinstance(k, Integral) or k < 1:
         raise BadInput(f"k = {k!r} must be a positive integer")
@@ -85,18 +85,18 @@ def _indices(given: Any, ids: list[Any], unknown: str) -> Tensor:
     return torch.tensor(list(found.values()), dtype=torch.int64)
 
 
-def _for_history(plan: Plan, state: State, items: Tensor) -> Tensor:
+def _for_history(plan: Plan, state: RunState, items: Tensor) -> Tensor:
     local = plan.experiment.local
     if not len(items):
         return Recommendation.popularity(plan.world)
     scores = local.history_scores(plan, state, items) if hasattr(local, "history_scores") else None
     if scores is None:
-        raise BadInput(f"local = {local.name} ranks only for users of the training table; pass history=[] for the most "
-                       "popular items, or run the recipe 'federated-mf'")
+        raise BadInput(f"local = {local._title} ranks only for users of the training table; pass history=[] for the "
+                       "most popular items, or run the recipe 'federated-mf'")
     return scores
 
 
-def _trained(run: StoredRun, best: bool, objects: dict[str, Any]) -> tuple[Plan, State]:
+def _trained(run: StoredRun, best: bool, objects: dict[str, Any]) -> tuple[Plan, RunState]:
     folder = RunFolder.open(run.path)
     e = supplied(folder, run.experiment, objects, strict=True, used=("net",))
     if best and not e.evaluate.keeps_best:

@@ -69,7 +69,7 @@ class Flag(Aggregate):
     def remarks(self, plan: Plan) -> Iterator[str]:
         yield from byzantine_tolerance.half(self, plan)
         if len(plan.liars) > 1:
-            yield ("aggregate = flag gives no guarantee against colluding clients: similar poisoned updates form a "
+            yield ("aggregate = Flag gives no guarantee against colluding clients: similar poisoned updates form a "
                    "direction of their own, which it keeps; compare with aggregate='median'")
 
     def phrase(self) -> str:

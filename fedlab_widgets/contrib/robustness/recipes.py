@@ -31,6 +31,6 @@ enter(
                  "up when adversaries are present."),
     task=Digits(), partition=Quantity(clients=6, power=2.0, min_rows=20), net=MLP(hidden=(64,)),
     distribute=OwnModels(begin="common"), local=SGD(lr=0.1, epochs=2, batch=16),
-    attack=FreeRider(liars=(5,), size=1.0),
+    attack=FreeRider(malicious=(5,), size=1.0),
     aggregate=Reputation(then=Mean(weights="samples"), alpha=0.8, patience=10, clip=0.5, reward=True), rounds=40,
 )

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, ClassVar
 import torch
 from pydantic import Field
 
-from ...core.client_table import Table
+from ...core.client_table import ClientTable
 from ...core.messages import CLIENT_MODEL, UPDATE, Message
 from ...core.spec.part import part, parts_in, slot
 from ...core.spec.problem import Problem
 from ...core.stages import Stage
-from ...core.types import Combined, Kind, Memory
+from ...core.types import AggregationResult, Kind, PartState
 from ...parts.aggregate.base import Aggregate
 from ...parts.aggregate.exclusion import EXCLUSION
 from ...parts.aggregate.mean import Mean
@@ -53,7 +53,6 @@ class Reputation(Aggregate):
     heeds_lengths: ClassVar = True
     takes: ClassVar = frozenset({Kind.VALUES, Kind.RANKS})
     by_client: ClassVar = True
-    excludes: ClassVar = True
     equal_weights: ClassVar = False
 
     then: slot(Aggregate) = Field(Mean(), description="aggregator that uses the reputations as weights")
@@ -99,8 +98,8 @@ class Reputation(Aggregate):
 
     def init(self, world, space):
         first, none = space.blocks[0], torch.zeros(1, dtype=torch.float64)
-        return self.then.init(world, space).prefixed("then") | Memory(
-            {"reputation": Table(world.clients, none), "excluded": Table(world.clients, none)},
+        return self.then.init(world, space).prefixed("then") | PartState(
+            {"reputation": ClientTable(world.clients, none), "excluded": ClientTable(world.clients, none)},
             {"sizes": torch.tensor(first.sizes), "ranks": torch.tensor(first.kind is Kind.RANKS)})
 
     def combine(self, world, total, weights, expected, cohort, mine):
@@ -117,11 +116,12 @@ class Reputation(Aggregate):
         r = shares(self.alpha * past + (1 - self.alpha) * phi)
         out = (r < self.beta / len(r)) & (cohort.round > self.patience)
         r = shares(r.masked_fill(out, 0))
-        memory = Memory({"reputation": r[:, None], "excluded": out[:, None].to(r)}, mine.shared) | then.prefixed("then")
+        memory = PartState({"reputation": r[:, None], "excluded": out[:, None].to(r)},
+                           mine.shared) | then.prefixed("then")
         if not self.reward:
             return value, memory
         gift, down = largest(result, r / r.max(), sizes)
-        return Combined(value, torch.cat([update + gift, x[:, update.shape[1]:]], dim=1), down), memory
+        return AggregationResult(value, torch.cat([update + gift, x[:, update.shape[1]:]], dim=1), down), memory
 
     def moot(self, e):
         return {"clip": None} if e.local.kind is Kind.RANKS else {}
@@ -132,29 +132,30 @@ class Reputation(Aggregate):
 
     def misfits(self, e):
         if self.reward and not e.distribute.takes_rows:
-            yield Problem("aggregate = reputation returns an update to each client, which distribute = "
-                          f"{e.distribute.name} does not use",
+            yield Problem("aggregate = Reputation returns an update to each client, which distribute = "
+                          f"{e.distribute._title} does not use",
                           "set distribute to 'own_models', or aggregate.reward to false", "distribute")
         elif self.reward and getattr(e.distribute, "begin", "common") != "common":
             yield Problem("aggregate.reward adds other clients' updates to each model, which requires a common "
                           "initialisation", "set distribute.begin to 'common'", "aggregate.reward distribute.begin")
-        if self.then.returns_rows or any(getattr(p, "excludes", False) for p in parts_in(self)):
-            yield Problem(f"aggregate.then = {self.then.name} returns per-client results or excludes clients, so it "
+        if self.then.returns_rows or any(isinstance(p, Reputation) for p in parts_in(self)):
+            yield Problem(f"aggregate.then = {self.then._title} returns per-client results or excludes clients, so it "
                           "cannot be nested", "choose another aggregator for then", "aggregate.then")
 
     def problems_with_data(self, plan):
         schedule, local, kinds = plan.experiment.schedule, plan.experiment.local, plan.space.kinds
         if plan.participation.rate < 1:
-            yield Problem("aggregate = reputation requires all clients in every round, which schedule = "
-                          f"{schedule.name} does not ensure",
-                          "set schedule to 'lockstep' with the sampler 'full' and no dropout", "schedule")
+            yield Problem("aggregate = Reputation requires all clients in every round, which schedule = "
+                          f"{schedule._title} does not ensure",
+                          "set schedule to 'Synchronous' with the sampler 'AllClients' and no dropout", "schedule")
         if self.reward and Kind.RANKS in kinds:
             yield Problem("aggregate.reward adds part of the aggregate to the clients' weights, but local = "
-                          f"{local.name} sends ranks, which cannot be added",
+                          f"{local._title} sends ranks, which cannot be added",
                           "set aggregate.reward to false and distribute to 'broadcast'", "aggregate.reward local")
         if not kinds <= self.then.takes:
-            yield Problem(f"aggregate.then = {self.then.name} accepts {', '.join(sorted(self.then.takes))}, but local "
-                          f"= {local.name} sends {', '.join(sorted(kinds))}", "choose another aggregator for then",
+            yield Problem(f"aggregate.then = {self.then._title} accepts {', '.join(sorted(self.then.takes))}, but "
+                          f"local = {local._title} sends {', '.join(sorted(kinds))}",
+                          "choose another aggregator for then",
                           "aggregate.then local")
 
     def phrase(self):

@@ -5,7 +5,7 @@ from ...core import large_tensors
 from ...core.activity import track
 from ...core.random import seeds
 from ...core.spec.part import part
-from ...core.types import Block, Interrupted, Memory, Space, Table, Trained, View
+from ...core.types import Block, ClientTable, Interrupted, PartState, TrainResult, UpdateLayout, View
 from ...parts.local.base import Local
 from .random_directions import is_large, normals, two_point
 
@@ -37,14 +37,14 @@ class ForwardGradients(Local):
     batch: int = Field(32, ge=1, le=1_000_000, description="batch size; a new batch is drawn for each direction")
 
     def gives(self, world):
-        return Space((Block("update", self.count),))
+        return UpdateLayout((Block("update", self.count),))
 
     def meant(self, world):
-        return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
+        return UpdateLayout((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
 
     def init(self, world):
         slopes = torch.zeros(self.count, dtype=world.dtype, device=world.device)
-        return Memory({"slopes": Table(world.clients, slopes)})
+        return PartState({"slopes": ClientTable(world.clients, slopes)})
 
     def steps_of(self, sizes, largest):
         return torch.where(sizes > 0, self.count, 0)
@@ -65,7 +65,7 @@ class ForwardGradients(Local):
             slopes.append(slope)
             losses.append(loss)
         slopes = torch.stack(slopes, 1)
-        return Trained(start, torch.stack(losses, 1).mean(1), {"update": slopes}, {"slopes": slopes})
+        return TrainResult(start, torch.stack(losses, 1).mean(1), {"update": slopes}, {"slopes": slopes})
 
     def replay(self, world, rows, cohort, memory):
         total = large_tensors.empty((len(rows), world.sent.width), rows.dtype, rows.device).zero_()

@@ -22,7 +22,7 @@ from ...core import large_tensors, plain_path
 from ...core.activity import track
 from ...core.float64 import device_for, double
 from ...core.kernels import kernel
-from ...core.layout import Columns, Layout
+from ...core.layout import Coordinates, Layout
 from ...core.random import seeds
 from ...core.user_code.module_copy import copy_module
 from ...core.world import World
@@ -31,14 +31,14 @@ HELD = 256 * 2**20   # bytes: a pool that takes no more is drawn once and kept
 BLOCK = 1 << 22      # numbers of directions drawn at once where they are not
 
 
-def normals(keys: Tensor, columns: Columns | Layout, dtype: torch.dtype = torch.float32) -> Tensor:
+def normals(keys: Tensor, columns: Coordinates | Layout, dtype: torch.dtype = torch.float32) -> Tensor:
     """Directions z [.., P] of keys [..]: normal (mean 0, variance 1) in the chosen columns (of a layout: in all real
     ones), zero in padding and wherever nothing travels."""
     columns = columns.real if isinstance(columns, Layout) else columns
     return _placed(seeds.normals(keys, columns.width, dtype), columns)
 
 
-def _placed(values: Tensor, columns: Columns) -> Tensor:
+def _placed(values: Tensor, columns: Coordinates) -> Tensor:
     return values if columns.width == columns.total else columns.put(values)
 
 
@@ -147,7 +147,7 @@ _ALONE = threading.Lock()
 
 
 @lru_cache(maxsize=1)
-def _all(seed: int, K: int, columns: Columns, dtype: torch.dtype, device: torch.device) -> Tensor:
+def _all(seed: int, K: int, columns: Coordinates, dtype: torch.dtype, device: torch.device) -> Tensor:
     """All directions [K, P] of a pool."""
     keys = seeds.keys(seed, "shared directions", 0, torch.arange(K)).to(device)
     rows = torch.zeros(K, columns.total, dtype=dtype, device=device)

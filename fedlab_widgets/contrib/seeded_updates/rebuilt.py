@@ -3,19 +3,19 @@ from typing import Any
 import torch
 from pydantic import Field
 
-from ...core.client_table import Table
+from ...core.client_table import ClientTable
 from ...core.messages import itemised
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Memory, payload_bytes
-from ...parts.distribute.metered import Metered
-from ...parts.server.apply import Apply
+from ...core.types import PartState, payload_bytes
+from ...parts.distribute.base import Distribute
+from ...parts.server.apply import ServerSGD
 
 SEED = 8   # bytes of the number that all shared directions are drawn from
 
 
 @part
-class Rebuilt(Metered):
+class Rebuilt(Distribute):
     """Let clients rebuild the global model from the initial model and the coefficients of shared random directions.
 
     Clients start from `w_0 - lr sum_k A_k z_k` [P]. The model itself is not transmitted, and the coefficients A count
@@ -30,13 +30,13 @@ class Rebuilt(Metered):
     """
 
     label = "Seed coefficients"
-    when = "with local = seeded_steps, from whose coefficients clients can rebuild the model"
+    when = "with local = SeededSteps, from whose coefficients clients can rebuild the model"
     certain = False
 
     known: bool = Field(True, description="whether clients already have the initial (pretrained) model")
 
     def init(self, world, shared):
-        return Memory({"seen": Table(world.clients, torch.zeros(1, dtype=torch.float64))})
+        return PartState({"seen": ClientTable(world.clients, torch.zeros(1, dtype=torch.float64))})
 
     def start(self, world, state, ids):
         return state.model.expand(len(ids), -1)
@@ -50,17 +50,17 @@ class Rebuilt(Metered):
         return itemised(cohort.ids, new * (SEED + first))
 
     def end_round(self, world, state, ids, model, rows, shared, sent):
-        return None, Memory({"seen": torch.ones(len(ids), 1, dtype=torch.float64)})
+        return None, PartState({"seen": torch.ones(len(ids), 1, dtype=torch.float64)})
 
     def misfits(self, e):
         if not e.local.rebuilds:
-            yield Problem(f"distribute = {self.name} rebuilds the model from coefficients of shared directions, which "
-                          f"local = {e.local.name} does not send",
+            yield Problem(f"distribute = {self._title} rebuilds the model from coefficients of shared directions, "
+                          f"which local = {e.local._title} does not send",
                           "set local to 'seeded_steps', or distribute to 'broadcast'", "local")
-        if e.server != Apply():
-            yield Problem(f"distribute = {self.name} needs updates to be applied unchanged, but server = "
-                          f"{e.server.name} transforms them",
-                          "set server to 'apply' with lr = 1, or distribute to 'broadcast'", "server")
+        if e.server != ServerSGD():
+            yield Problem(f"distribute = {self._title} needs updates to be applied unchanged, but server = "
+                          f"{e.server._title} transforms them",
+                          "set server to 'ServerSGD' with lr = 1, or distribute to 'broadcast'", "server")
 
     def example(self) -> dict[str, Any]:
         return {"local": {"part": "seeded_steps", "directions": 32, "steps": 8}}

@@ -21,8 +21,8 @@ from ...parts.partition.dirichlet import Dirichlet
 from ...parts.partition.iid import IID
 from ...parts.partition.natural import Natural
 from ...parts.schedule.come_and_go import ComeAndGo
-from ...parts.schedule.lockstep import Lockstep
-from ...parts.schedule.samplers import Fixed
+from ...parts.schedule.lockstep import Synchronous
+from ...parts.schedule.samplers import UniformSampler
 from ...parts.task.benchmarks.austen import Austen
 from ...parts.task.benchmarks.shipped import Digits
 from .forward_gradients import ForwardGradients
@@ -35,7 +35,8 @@ enter = group("seeds instead of weights")
 
 PAPER = "Qin et al. (2024)"
 DIGITS = {"task": Digits(), "net": WarmStart(of=MLP(hidden=(64,)), rows=50),
-          "partition": Dirichlet(clients=20, alpha=0.5), "schedule": Lockstep(sampler=Fixed(m=5)), "rounds": 40}
+          "partition": Dirichlet(clients=20, alpha=0.5), "schedule": Synchronous(sampler=UniformSampler(m=5)),
+          "rounds": 40}
 REPLAYED = {"distribute": Rebuilt(), "encode": Nonzero()}
 
 KSEED_DIFFERENCES = ("Directions are numbered, so none enters the pool twice, and each client sends the mean of its "
@@ -55,7 +56,8 @@ enter(
     "fedkseed-austen", "FedKSeed tunes a transformer with messages of under 18 kB.", PAPER,
     label="FedKSeed (language model)", differences=KSEED_DIFFERENCES,
     task=Austen(), net=WarmStart(of=CharTransformer(), rows=3000, steps=300, batch=32, lr=0.1), partition=Natural(),
-    schedule=Lockstep(sampler=Fixed(m=5)), local=SeededSteps(directions=4096, steps=200, lr=6e-4, batch=16), **REPLAYED,
+    schedule=Synchronous(sampler=UniformSampler(m=5)), local=SeededSteps(directions=4096, steps=200, lr=6e-4, batch=16),
+    **REPLAYED,
     evaluate=Evaluation(every=5, clients=30, readings=(Accuracy(), Writing())), rounds=20)
 
 # First-order steps. With `--set distribute=broadcast` clients are sent the model instead of the messages of the
@@ -75,7 +77,7 @@ enter(
     "Zelikman et al. (2023)",
     label="Just One Byte", differences="The one-byte code is ours; the released code sends unrounded numbers.",
     task=Digits(), partition=IID(clients=5), net=WarmStart(of=MLP(hidden=(64,)), rows=50),
-    schedule=Lockstep(sampler=ComeAndGo(period=300, join=100, leave=200)), distribute=Relayed(),
+    schedule=Synchronous(sampler=ComeAndGo(period=300, join=100, leave=200)), distribute=Relayed(),
     local=ForwardGradients(count=4, lr=0.009, batch=32),   # 2e-3 times the root of 20 slopes: see its docstring
     encode=LogByte(), aggregate=Mean(weights="uniform"), rounds=300,
     evaluate=Evaluation(every=10, readings=(Accuracy(),)),
@@ -84,6 +86,6 @@ enter(
 compose("fedkseed-trimmed-mean", "FedKSeed with a trimmed mean of the coefficients, against Byzantine clients.",
         "fedkseed",
         label="FedKSeed + trimmed mean",
-        **{"local.directions": 256, "local.steps": 200, "local.lr": 3e-3}, schedule=Lockstep(),
-        aggregate=TrimmedMean(f=4), attack=SignFlip(liars=0.2, scale=5.0), rounds=20,
+        **{"local.directions": 256, "local.steps": 200, "local.lr": 3e-3}, schedule=Synchronous(),
+        aggregate=TrimmedMean(f=4), attack=SignFlip(malicious=0.2, scale=5.0), rounds=20,
         evaluate=Evaluation(every=5, readings=(Accuracy(),)))

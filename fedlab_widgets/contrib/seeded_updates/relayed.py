@@ -9,8 +9,8 @@ from pydantic import Field
 from ...core.messages import MODEL, Message, for_sampled
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Memory, Table, View
-from ...parts.distribute.metered import Metered
+from ...core.types import ClientTable, PartState, View
+from ...parts.distribute.base import Distribute
 from ...parts.fairness.base import sends_statistics
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ NEVER = -2**62   # known bytes of a client without a model: whatever it misses i
 
 
 @part
-class Relayed(Metered):
+class Relayed(Distribute):
     """Send clients the other clients' messages instead of the model, to replay on the model that they last knew.
 
     All clients start from the global model [P], which a replay reproduces bit for bit. A sampled client downloads all
@@ -38,8 +38,8 @@ class Relayed(Metered):
 
     label = "Relayed messages"
     when = (
-        "when messages are much smaller than the model, as with local = forward_gradients or "
-        "encode = seeded_projection")
+        "when messages are much smaller than the model, as with local = ForwardGradients or "
+        "encode = SeededProjection")
     certain = False
 
     known: bool = Field(True, description="whether clients already have the initial model; if not, they download it")
@@ -54,12 +54,12 @@ class Relayed(Metered):
         for reason, wrong in why.items():
             if wrong:
                 also = ", or aggregate.weights to 'uniform'" if "weighs" in reason else ""
-                yield Problem(f"distribute = relayed has clients replay messages, but this run {reason}, which cannot "
+                yield Problem(f"distribute = Relayed has clients replay messages, but this run {reason}, which cannot "
                               "be reproduced from the messages", f"set distribute to 'broadcast'{also}")
 
     def init(self, world, shared):
         fill = torch.tensor([0 if self.known else NEVER])
-        return Memory({"known": Table(world.clients, fill)}, {"server total": torch.tensor(0)})
+        return PartState({"known": ClientTable(world.clients, fill)}, {"server total": torch.tensor(0)})
 
     def start(self, world, state, ids):
         return state.model.expand(len(ids), -1)
@@ -71,9 +71,9 @@ class Relayed(Metered):
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield Message(MODEL, "down", "the updates that the client has missed, or the model",
-                      expected=lambda run: run.invited * self.expected(run.plan, run.update_bytes))
+                      expected=lambda run: run.invited * self._mean_download(run.plan, run.update_bytes))
 
-    def expected(self, plan, sent):
+    def _mean_download(self, plan, sent):
         often = plan.participation.rate   # 1 / often rounds lie between two visits of a client, on average
         messages = often * len(plan.world.eligible) * sent
         return min(self.price(plan.world), messages / often - sent)
@@ -85,7 +85,7 @@ class Relayed(Metered):
     def end_round(self, world, state, ids, model, rows, shared, sent):
         total = state.memory["distribute"].shared["server total"]
         sent = sent.to(total)
-        return None, Memory({"known": (total + sent)[:, None]}, {"server total": total + sent.sum()})
+        return None, PartState({"known": (total + sent)[:, None]}, {"server total": total + sent.sum()})
 
     def views(self, plan, state, cohort):
         ids = torch.arange(min(64, plan.world.clients))

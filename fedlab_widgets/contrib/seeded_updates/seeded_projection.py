@@ -52,7 +52,7 @@ class SeededProjection(Encode):
     def remarks(self, plan):
         """Warn if the coefficients are no smaller than the update."""
         if self.count >= plan.space.width:
-            yield (f"encode = seeded_projection sends {self.count} values for an update of {plan.space.width}; "
+            yield (f"encode = SeededProjection sends {self.count} values for an update of {plan.space.width}; "
                    "encode = Uncompressed would be smaller, and exact")
 
     def wire(self, space, dtype):

@@ -8,10 +8,9 @@ from ...core.activity import track
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Block, Interrupted, Kind, Memory, Space, Trained, View
-from ...parts.local.base import POLL
+from ...core.types import Block, Interrupted, Kind, PartState, TrainResult, UpdateLayout, View
+from ...parts.local.base import POLL, Local
 from ...parts.local.batches import batches
-from ...parts.local.server_step import ServerStep
 from ...parts.net.random_start import has_random_start
 from .random_directions import Pool, is_large, two_point
 
@@ -41,7 +40,7 @@ def draw_directions(keys: Tensor, steps: int, K: int, chance: Tensor | None) -> 
     return torch.searchsorted(upto, u * upto[:, -1:], right=True).clamp(max=K - 1)
 
 
-def updated_history(mine: Memory, size: Tensor, visited: Tensor, count: float) -> Memory:
+def updated_history(mine: PartState, size: Tensor, visited: Tensor, count: float) -> PartState:
     """The history after a round: from the means over `count` clients of the size [K] of their slopes along a direction
     (0 where they did not visit it), and of whether they did [K].
 
@@ -50,7 +49,7 @@ def updated_history(mine: Memory, size: Tensor, visited: Tensor, count: float) -
     """
     sizes = mine.shared["server sizes"] + count * size
     visits = mine.shared["server visits"] + count * visited
-    return Memory(mine.own, mine.shared | {"server sizes": sizes, "server visits": visits,
+    return PartState(mine.own, mine.shared | {"server sizes": sizes, "server visits": visits,
                                            "chances": chances(sizes / (1 + visits))})
 
 
@@ -85,7 +84,7 @@ class SeededWalk:
 
 
 @part
-class SeededSteps(ServerStep):
+class SeededSteps(Local):
     """Zeroth-order training along K shared random directions, sending one scalar per direction (FedKSeed).
 
     All clients share K standard normal directions z_k [P], generated from a seed. Each step samples k (with
@@ -93,7 +92,7 @@ class SeededSteps(ServerStep):
     sets `w -= lr g z_k` and `H_k += g`. A step is skipped if its two losses are not finite or differ by more than
     `skip`. Clients send H [K], and the server's update is `-lr sum_k H_k z_k` for the aggregated H. Clients download A,
     the sum of the aggregated H over all rounds (4K bytes). If the server applies updates unchanged, they can rebuild
-    the model as `w_0 - lr sum_k A_k z_k` (`distribute = rebuilt`). This is why the learning rate is constant and there
+    the model as `w_0 - lr sum_k A_k z_k` (`distribute = Rebuilt`). This is why the learning rate is constant and there
     is no weight decay.
 
     With `adaptive`, k is sampled with probabilities `softmax(minmax(a))`, where a_k is the mean of `|g|` (capped at
@@ -126,7 +125,7 @@ class SeededSteps(ServerStep):
 
     def gives(self, world):
         K, history = self.directions, [Block("size", self.directions), Block("visited", self.directions, Kind.BITS)]
-        return Space((Block("update", K), *(history if self.adaptive else ())))
+        return UpdateLayout((Block("update", K), *(history if self.adaptive else ())))
 
     def steps_of(self, sizes, largest):
         return torch.where(sizes > 0, self.steps, 0)
@@ -134,8 +133,8 @@ class SeededSteps(ServerStep):
     def init(self, world):
         zero = torch.zeros(self.directions, dtype=world.dtype, device=world.device)
         if not self.adaptive:
-            return Memory(shared={"total": zero})
-        return Memory(shared={"total": zero, "chances": zero + 1 / self.directions, "server sizes": zero,
+            return PartState(shared={"total": zero})
+        return PartState(shared={"total": zero, "chances": zero + 1 / self.directions, "server sizes": zero,
                               "server visits": zero})
 
     def pool(self, world) -> Pool:
@@ -162,7 +161,7 @@ class SeededSteps(ServerStep):
         extras = {"update": walk.H}
         if self.adaptive:
             extras |= {"size": walk.size / walk.visits.clamp(min=1), "visited": (walk.visits > 0).to(world.dtype)}
-        return Trained(walk.w if overwrite else walk.w[back], (walk.loss / walk.taken.clamp(min=1))[back],
+        return TrainResult(walk.w if overwrite else walk.w[back], (walk.loss / walk.taken.clamp(min=1))[back],
                        {name: rows[back] for name, rows in extras.items()})
 
     def settle(self, world, value, memory, share):
@@ -194,14 +193,14 @@ class SeededSteps(ServerStep):
 
     def misfits(self, e):
         if e.aggregate.of_models or e.aggregate.returns_rows:
-            yield Problem(f"aggregate = {e.aggregate.name} mixes whole models or returns per-client results, but "
-                          f"local = {self.name} sends coefficients of directions",
+            yield Problem(f"aggregate = {e.aggregate._title} mixes whole models or returns per-client results, but "
+                          f"local = {self._title} sends coefficients of directions",
                           "set aggregate to 'mean' or 'trimmed_mean'", "aggregate")
 
     def remarks(self, plan):
         e, K = plan.experiment, self.directions
         if has_random_start(e.net):
-            yield (f"net = {e.net.name} starts from random weights, from which zeroth-order training converges very "
+            yield (f"net = {e.net._title} starts from random weights, from which zeroth-order training converges very "
                    "slowly; use a pretrained model, or wrap it in net = 'warm_start'")
         if e.distribute.price(plan.world):
             yield (f"clients download both the model and the {K:,} coefficients from which it could be rebuilt; with "
@@ -210,7 +209,7 @@ class SeededSteps(ServerStep):
         along = came * (1 - (1 - 1 / K) ** self.steps)
         if not e.aggregate.folds and along < came / 2:
             yield (f"of {came:.3g} clients per round, only {along:.2g} use any given direction, so most values that "
-                   f"aggregate = {e.aggregate.name} compares are 0; reduce local.directions or increase local.steps")
+                   f"aggregate = {e.aggregate._title} compares are 0; reduce local.directions or increase local.steps")
 
     def phrase(self):
         return (

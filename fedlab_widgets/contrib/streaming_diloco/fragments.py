@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from functools import lru_cache
 from itertools import combinations
 
-from ...core.layout import Columns, Layout
+from ...core.layout import Coordinates, Layout
 
 Tree = dict[str, "Tree"]   # a module's children and tensors by name; a tensor is empty
 
@@ -88,7 +88,7 @@ def fragment_tensors(layout: Layout, count: int, strided: bool, nested: bool = T
     return [tuple(n for n, layer in zip(layout.names, each, strict=True) if belongs[layer] == i) for i in range(count)]
 
 
-def sent_columns(layout: Layout, sent: Columns, names: tuple[str, ...]) -> Columns:
+def sent_columns(layout: Layout, sent: Coordinates, names: tuple[str, ...]) -> Coordinates:
     """Where some tensors lie in the row of what travels [D]."""
     ranges: list[tuple[int, int]] = []
     at = 0
@@ -98,4 +98,4 @@ def sent_columns(layout: Layout, sent: Columns, names: tuple[str, ...]) -> Colum
                 begin = ranges.pop()[0] if ranges and ranges[-1][1] == at else at   # neighbours are one range
                 ranges.append((begin, at + shape.numel()))
             at += shape.numel()
-    return Columns(tuple(ranges), at)
+    return Coordinates(tuple(ranges), at)

@@ -10,7 +10,7 @@ from ...parts.encode.float4 import Float4
 from ...parts.evaluate.accuracy import Accuracy
 from ...parts.net.mlp import MLP
 from ...parts.partition.dirichlet import Dirichlet
-from ...parts.privatise.gaussian import Gaussian
+from ...parts.privatise.gaussian import CentralDP
 from ...parts.task.benchmarks.shipped import Digits
 from .streaming import Streaming
 
@@ -31,5 +31,5 @@ compose("streaming-diloco-private", "Streaming DiLoCo with client-level differen
         label="Streaming DiLoCo + DP",
         task=Digits(), net=MLP(hidden=(64,)), partition=Dirichlet(clients=100, alpha=0.5),
         local=Streaming(lr=3e-3, steps=5, batch=8, fragments=2, overlap=1, mix=0.0),
-        privatise=Gaussian(clip=0.3, epsilon=8.0), aggregate=Mean(weights="uniform", denominator="expected"),
+        privatise=CentralDP(clip=0.3, epsilon=8.0), aggregate=Mean(weights="uniform", denominator="expected"),
         evaluate=Evaluation(every=5, readings=(Accuracy(),)))

@@ -1,7 +1,7 @@
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
 import torch
@@ -10,19 +10,17 @@ from pydantic import Field
 from ...core import large_tensors
 from ...core.float64 import double
 from ...core.messages import UPDATE, Message
+from ...core.round_state import RoundContext
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.stages import Point, Stage
-from ...core.types import Memory, Table, Trained, View
+from ...core.stages import ModelState, Point, Stage
+from ...core.types import ClientTable, PartState, TrainResult, View
 from ...parts.distribute.broadcast import Broadcast
 from ...parts.distribute.changes import Changes
 from ...parts.local.adam_loop import Adam
 from ...parts.local.plain_loop import ClientRound, client_by_client
-from ...parts.local.transfer_stages import (
-    keep_unsent,
-)
-from ...parts.schedule.lockstep import Lockstep
-from ...parts.schedule.samplers import Full
+from ...parts.schedule.lockstep import Synchronous
+from ...parts.schedule.samplers import AllClients
 from .fragments import fragment_tensors, layer_names, sent_columns
 
 if TYPE_CHECKING:
@@ -54,8 +52,8 @@ class Streaming(Adam):
     """
 
     label = "Streaming DiLoCo"
-    when = "with distribute = changes, when bandwidth is low and all workers are always available"
-    in_turn = True
+    when = "with distribute = Changes, when bandwidth is low and all workers are always available"
+    _trains_in_turn = True
     heeds_fairness = True
     earlier_defaults: ClassVar[dict[str, Any]] = {"nested": False}
 
@@ -72,19 +70,20 @@ class Streaming(Adam):
             yield Problem(f"local.overlap = {self.overlap} must be less than local.steps = {self.steps}, because only "
                           "one fragment may be in transit", f"set it to at most {self.steps - 1}",
                           "local.overlap local.steps")
-        if not isinstance(e.schedule, Lockstep) or not isinstance(e.schedule.sampler, Full) or e.schedule.dropout:
-            yield Problem("local = streaming needs every client in every round, or it would miss fragments",
-                          "set schedule to 'lockstep' with sampler=full and dropout=0", "schedule")
+        if not isinstance(e.schedule, Synchronous) or not isinstance(e.schedule.sampler,
+                                                                     AllClients) or e.schedule.dropout:
+            yield Problem("local = Streaming needs every client in every round, or it would miss fragments",
+                          "set schedule to 'Synchronous' with sampler=all_clients and dropout=0", "schedule")
         if not isinstance(e.distribute, (Broadcast, Changes)):
-            yield Problem("local = streaming sends differences from the global model, but distribute = "
-                          f"{e.distribute.name} starts clients from another model",
+            yield Problem("local = Streaming sends differences from the global model, but distribute = "
+                          f"{e.distribute._title} starts clients from another model",
                           "set distribute to 'changes' or 'broadcast'", "distribute")
 
     def problems_with_data(self, plan):
         found = len(set(layer_names(plan.world.layout.names, self.nested)))
         if self.fragments > found:
             yield Problem(f"local.fragments = {self.fragments} is more than the {found} layers of net = "
-                          f"{plan.experiment.net.name}", f"set it to at most {found}, or choose a deeper model",
+                          f"{plan.experiment.net._title}", f"set it to at most {found}, or choose a deeper model",
                           "local.fragments net")
 
     def fragments_sent(self, world, round: int) -> tuple[int, ...]:
@@ -92,11 +91,6 @@ class Streaming(Adam):
         if self.flush and round == world.rounds:
             return tuple(range(self.fragments))
         return ((round - 1) % self.fragments,) if round > 0 else ()
-
-    def gone(self, world, round: int) -> tuple[int, ...]:
-        """Deprecated: use `fragments_sent`."""
-        warnings.warn("Streaming.gone is deprecated; use fragments_sent", DeprecationWarning, stacklevel=2)
-        return self.fragments_sent(world, round)
 
     def depends_on_rounds(self):
         return "it sends all fragments in the last round" if self.flush else super().depends_on_rounds()
@@ -106,14 +100,13 @@ class Streaming(Adam):
 
     def _names(self, world, round):
         found = self._fragments(world)
-        sent = self.fragments_sent if type(self).gone is Streaming.gone else self.gone   # overridden by older code
-        return tuple(name for i in sent(world, round) for name in found[i])
+        return tuple(name for i in self.fragments_sent(world, round) for name in found[i])
 
     def travels(self, world, state):
         return sent_columns(world.layout, world.sent, self._names(world, state.round + 1))
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
-        yield Stage(Point.MODEL, keep_unsent)
+        yield Stage(Point.MODEL, _keep_unsent)
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield Message(UPDATE, content="the update of one fragment of the model", exact=e.encode.certain,
@@ -121,7 +114,7 @@ class Streaming(Adam):
 
     def init(self, world):
         first = world.layout.flatten(world.net, world.dtype, world.device)
-        return self.moments(world) | Memory({"w": Table(world.clients, first)})
+        return self.moments(world) | PartState({"w": ClientTable(world.clients, first)})
 
     def train(self, world, start, cohort, mine, keys, tamper, stop):
         if world.plain and not world.layout.buffers and type(self).step is Adam.step:
@@ -135,7 +128,7 @@ class Streaming(Adam):
         w, loss, own = self.walk(world, mine.own["w"], mine.own, cohort, keys, tamper, stop, merge)
         if not (here := cohort.sizes > 0).all():   # a client without samples sends no update
             w = torch.where(here.to(world.device)[:, None], w, start)
-        return Trained(w, loss, own=own | {"w": w})
+        return TrainResult(w, loss, own=own | {"w": w})
 
     def _train_plain(self, world, start, cohort, mine, keys, tamper, stop):
         """One client with torch's optimiser on one module, so that a step copies neither weights nor gradients."""
@@ -151,7 +144,7 @@ class Streaming(Adam):
         received = world.layout.views(start[0])
         done = client.train(merging)
         w = done.end if cohort.sizes[0] else start
-        return Trained(w, done.loss, own=done.own | {"w": w})
+        return TrainResult(w, done.loss, own=done.own | {"w": w})
 
     def views(self, plan, state, cohort):
         """Plot each fragment's drift from the global model and its age."""
@@ -186,3 +179,16 @@ class Streaming(Adam):
             f"step{'s' * (self.overlap != 1)} into the next round to be mixed with the client's copy, which had weight "
             f"{self.mix:g} (Streaming DiLoCo, Douillard et al., 2025)"
         )
+
+
+def _keep_unsent(stepped: ModelState, ctx: RoundContext) -> ModelState:
+    """Undo the server's step outside the coordinates that were sent, in the model and in the optimiser's state."""
+    world, before = ctx.world, ctx.run_state
+    if (sent := ctx.plan.experiment.local.travels(world, before)) is None:
+        return stepped
+    new = sent.put(torch.ones(sent.width, dtype=torch.bool, device=world.device))
+    masks = {mask.numel(): mask for mask in (new, world.sent.put(new))}
+    shared = {name: torch.where(masks[t.numel()], t, before.memory["server"].shared[name]) if t.numel() in masks else t
+              for name, t in stepped.state.shared.items()}
+    return ModelState(torch.where(masks[before.model.numel()], stepped.weights, before.model),
+                      replace(stepped.state, shared=shared))

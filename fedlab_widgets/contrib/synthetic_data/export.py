@@ -15,7 +15,7 @@ from .synthetic_table import SyntheticTable, Table
 def synthetic(run: StoredRun) -> pd.DataFrame:
     """See `Run.synthetic`."""
     if not isinstance(run.experiment.net, SyntheticTable):
-        raise BadInput(f"this run has net = {run.experiment.net.name}, which is not a synthetic table; run the "
+        raise BadInput(f"this run has net = {run.experiment.net._title}, which is not a synthetic table; run the "
                        "recipe 'private-gsd' for synthetic data")
     data = rows_of(run.experiment.task)
     return as_frame(cast(Table, run.model()), data, RunFolder(run.path).columns())

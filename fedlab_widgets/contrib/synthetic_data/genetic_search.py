@@ -12,7 +12,7 @@ from ...core.data.headline import Headline
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, Kind, Memory, State, View
+from ...core.types import Cohort, Kind, PartState, RunState, View
 from ...core.world import World
 from ...parts.server.base import Server
 from . import EXAMPLE
@@ -66,17 +66,18 @@ class GeneticSearch(Server):
     """
 
     label = "Genetic search (Private-GSD)"
-    when = "to generate synthetic data, with net = synthetic_table"
+    when = "to generate synthetic data, with net = SyntheticTable"
     takes = frozenset({Kind.COUNTS})
 
     generations: int = Field(500, ge=1, le=100_000, description="number of generations per round")
     candidates: int = Field(100, ge=2, le=10_000, description="number of candidate changes per generation")
 
-    def init(self, world: World) -> Memory:
+    def init(self, world: World) -> PartState:
         unknown = torch.zeros(marginals_of(world).cells, dtype=world.dtype, device=world.device)
-        return Memory(shared={"answers": unknown})
+        return PartState(shared={"answers": unknown})
 
-    def step(self, world: World, state: State, value: dict[str, Tensor], memory: Memory) -> tuple[Tensor, Memory]:
+    def step(self, world: World, state: RunState, value: dict[str, Tensor], memory: PartState) -> tuple[Tensor,
+                                                                                                        PartState]:
         m = marginals_of(world)
         codes, answers = codes_in(world, state.model[None])[0], memory.shared["answers"]
         if "errors" in value:   # adaptive: zero but in the marginals that were selected in this round
@@ -91,12 +92,12 @@ class GeneticSearch(Server):
         x, y, group = m.rows(found)
         x = x.view_as(world.layout.views(state.model)["x"])
         row = world.layout.rows({"x": x[None], "y": y[None], "group": group[None]})
-        return row[0].to(state.model), Memory(shared={"answers": answers})
+        return row[0].to(state.model), PartState(shared={"answers": answers})
 
     def misfits(self, e: Any) -> Iterator[str]:
         if not isinstance(e.local, MarginalCounts):
-            yield Problem("server = genetic_search searches for synthetic data that match counts, but local = "
-                          f"{e.local.name} sends none", "set local to 'marginal_counts' and net to 'synthetic_table'",
+            yield Problem("server = GeneticSearch searches for synthetic data that match counts, but local = "
+                          f"{e.local._title} sends none", "set local to 'marginal_counts' and net to 'synthetic_table'",
                           "local")
 
     def headline(self) -> Headline:
@@ -105,7 +106,7 @@ class GeneticSearch(Server):
                         higher_is_better=False, beside=Headline("noise_error", "Error of the noisy counts"),
                         view="counts", predicts=False)
 
-    def figures(self, plan: Any, state: State) -> dict[str, float]:
+    def figures(self, plan: Any, state: RunState) -> dict[str, float]:
         """Return the mean and maximum marginal error of the synthetic data and of the private counts."""
         world, m = plan.world, marginals_of(plan.world)
         shards = world.shards
@@ -119,7 +120,7 @@ class GeneticSearch(Server):
         return {"count_error": float(off.mean()), "worst_count_error": float(off.max()),
                 "noise_error": float(noise.mean()), "worst_noise_error": float(noise.max())}
 
-    def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Any, state: RunState, cohort: Cohort) -> dict[str, View]:
         found = self.figures(plan, state)
         return {"counts": View("lines", "Mean marginal error",
                                "of the synthetic data, and of the private counts that they are fitted to",

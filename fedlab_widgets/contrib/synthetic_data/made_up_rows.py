@@ -7,15 +7,15 @@ from torch import Tensor
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import State
+from ...core.types import RunState
 from ...core.world import World
-from ...parts.distribute.metered import Metered
+from ...parts.distribute.base import Distribute
 from . import EXAMPLE
 from .synthetic_table import SyntheticTable, marginals_of
 
 
 @part
-class MadeUpRows(Metered):
+class MadeUpRows(Distribute):
     """Send the synthetic table as compact category codes instead of floating-point weights.
 
     Clients start from the model [P], viewed as [C, P] without a copy. A value of a column with n categories costs
@@ -25,10 +25,10 @@ class MadeUpRows(Metered):
     """
 
     label = "Synthetic samples"
-    when = "with net = synthetic_table, whose weights are the synthetic data"
+    when = "with net = SyntheticTable, whose weights are the synthetic data"
     certain = False   # it is, but fewer bytes than weights would take
 
-    def start(self, world: World, state: State, ids: Tensor) -> Tensor:
+    def start(self, world: World, state: RunState, ids: Tensor) -> Tensor:
         return state.model.expand(len(ids), -1)
 
     def price(self, world: World) -> int:
@@ -37,7 +37,7 @@ class MadeUpRows(Metered):
 
     def misfits(self, e: Any) -> Iterator[str]:
         if not isinstance(e.net, SyntheticTable):
-            yield Problem(f"distribute = made_up_rows sends a table, but net = {e.net.name} is not one",
+            yield Problem(f"distribute = MadeUpRows sends a table, but net = {e.net._title} is not one",
                           "set distribute to 'broadcast'", "net")
 
     def example(self) -> dict[str, Any]:

@@ -7,13 +7,25 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
-from ...core.layout import Columns
+from ...core.layout import Coordinates
 from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Block, Cohort, Interrupted, Kind, Memory, Space, State, Stop, Table, Tamper, Trained
+from ...core.types import (
+    Block,
+    ClientTable,
+    Cohort,
+    Interrupted,
+    Kind,
+    PartState,
+    RunState,
+    Stop,
+    Tamper,
+    TrainResult,
+    UpdateLayout,
+)
 from ...core.world import World
-from ...parts.local.server_step import ServerStep
+from ...parts.local.base import Local
 from . import EXAMPLE
 from .synthetic_table import SyntheticTable, marginals_of
 
@@ -25,7 +37,7 @@ def codes_in(world: World, weights: Tensor) -> Tensor:
 
 
 @part
-class MarginalCounts(ServerStep):
+class MarginalCounts(Local):
     """Each silo sends the marginal counts of its data once; no sample leaves the silo.
 
     The weights [C, P] are not trained. In the first round only, each silo sends `counts` [cells], its number of samples
@@ -37,7 +49,7 @@ class MarginalCounts(ServerStep):
     silos.
     """
 
-    when = "to generate synthetic data, with net = synthetic_table"
+    when = "to generate synthetic data, with net = SyntheticTable"
     kind = Kind.COUNTS
 
     adaptive: bool = Field(False,
@@ -47,17 +59,17 @@ class MarginalCounts(ServerStep):
     def messages(self, e: Any) -> Iterator[Message]:
         yield Message("update", content="counts of the marginals")
 
-    def gives(self, world: World) -> Space:
-        return Space((Block("update", 0, Kind.COUNTS), Block("counts", marginals_of(world).cells, Kind.COUNTS)))
+    def gives(self, world: World) -> UpdateLayout:
+        return UpdateLayout((Block("update", 0, Kind.COUNTS), Block("counts", marginals_of(world).cells, Kind.COUNTS)))
 
-    def travels(self, world: World, state: State) -> Columns | None:
-        return None if state.round == 0 or self.adaptive else Columns((), self.gives(world).width)
+    def travels(self, world: World, state: RunState) -> Coordinates | None:
+        return None if state.round == 0 or self.adaptive else Coordinates((), self.gives(world).width)
 
     def steps_of(self, sizes: Tensor, largest: int) -> Tensor:
         return (sizes > 0).long()
 
-    def init(self, world: World) -> Memory:
-        return Memory({"counts": Table(world.clients, torch.zeros(marginals_of(world).cells, dtype=world.dtype,
+    def init(self, world: World) -> PartState:
+        return PartState({"counts": ClientTable(world.clients, torch.zeros(marginals_of(world).cells, dtype=world.dtype,
                                                                   device=world.device))})
 
     def counted(self, world: World, cohort: Cohort, tamper: Tamper | None) -> Tensor:
@@ -69,8 +81,8 @@ class MarginalCounts(ServerStep):
         there = (place < cohort.sizes[:, None]).to(world.device)
         return m.counts(m.codes(x.flatten(2), y, shards.group[at]), there)
 
-    def train(self, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor, tamper: Tamper | None,
-              stop: Stop) -> Trained:
+    def train(self, world: World, start: Tensor, cohort: Cohort, mine: PartState, keys: Tensor, tamper: Tamper | None,
+              stop: Stop) -> TrainResult:
         if stop():
             raise Interrupted
         counts = self.counted(world, cohort, tamper).to(start) if cohort.round == 1 else mine.own["counts"]
@@ -79,9 +91,9 @@ class MarginalCounts(ServerStep):
         predicted = marginals_of(world).counts(made) / made.shape[1]
         loss = (shares - predicted).abs().mean(1)
         sent = (counts - cohort.sizes[:, None].to(predicted) * predicted).to(start) if self.adaptive else counts
-        return Trained(start, loss.to(start), {"update": start[:, :0], "counts": sent}, {"counts": counts})
+        return TrainResult(start, loss.to(start), {"update": start[:, :0], "counts": sent}, {"counts": counts})
 
-    def settle(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> dict[str, Tensor]:
+    def settle(self, world: World, value: dict[str, Tensor], memory: PartState, share: float) -> dict[str, Tensor]:
         """Convert the silos' mean counts to fractions of the total number of samples, which is public."""
         each = share * world.clients / float(world.shards.train.sum())
         return {"update": value["counts"].new_zeros(world.sent.width),
@@ -89,18 +101,18 @@ class MarginalCounts(ServerStep):
 
     def misfits(self, e: Any) -> Iterator[str]:
         if not isinstance(e.net, SyntheticTable):
-            yield Problem(f"local = marginal_counts computes marginals for a synthetic table, but net = {e.net.name} "
+            yield Problem(f"local = MarginalCounts computes marginals for a synthetic table, but net = {e.net._title} "
                           "is not one", "set net to 'synthetic_table'", "net")
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:
         world = plan.world
         if plan.participation.rate < 1 or len(world.eligible) < world.clients:
-            yield Problem("local = marginal_counts needs every silo in the first round, the only one in which they "
-                          "send", "set schedule to Synchronous() with sampler 'full' and no dropout", "schedule")
+            yield Problem("local = MarginalCounts needs every silo in the first round, the only one in which they "
+                          "send", "set schedule to Synchronous() with sampler 'AllClients' and no dropout", "schedule")
         if not int(world.shards.train.min()):
             empty = (world.shards.train == 0).nonzero()[:, 0].tolist()
             more = f" and {len(empty) - 1} more" if len(empty) > 1 else ""
-            yield Problem(f"partition = {plan.experiment.partition.name} leaves client {empty[0]}{more} without "
+            yield Problem(f"partition = {plan.experiment.partition._title} leaves client {empty[0]}{more} without "
                           "samples", "use fewer clients, or another partition", "partition")
 
     def example(self) -> dict[str, Any]:

@@ -50,7 +50,7 @@ class Marginals:
             columns.append(Column("group", 0, 0, len(data.groups)))
         for column in columns:
             if column.values > MOST_VALUES and not column.number:
-                raise BadInput(f"net = synthetic_table: column {column.name!r} has {column.values:,} distinct values, "
+                raise BadInput(f"net = SyntheticTable: column {column.name!r} has {column.values:,} distinct values, "
                                f"but at most {MOST_VALUES} can be counted; merge the rare ones, or leave it out")
         if half_spaces:
             return cls._on_one_side(tuple(columns), outcome, half_spaces, reach, data.x.device)

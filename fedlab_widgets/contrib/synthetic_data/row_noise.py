@@ -15,7 +15,7 @@ from ...core.random import noise, seeds
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Kind, Memory
+from ...core.types import Kind, PartState
 from ...core.world import World
 from ...parts.privatise.base import Privatise
 from ...parts.privatise.clipping import OUTSIDE
@@ -69,12 +69,12 @@ class RowNoise(Privatise):
                           assumes="a trusted server adds the noise; the schema, the bounds and the number of samples "
                                   "are public")
 
-    def init(self, world: World, expected: float, width: int) -> Memory:
+    def init(self, world: World, expected: float, width: int) -> PartState:
         if self.select is not None:
             m = marginals_of(world)
-            return Memory(shared={"marginal": m.marginal_of_cells(), "measured": torch.zeros_like(m.first)})
+            return PartState(shared={"marginal": m.marginal_of_cells(), "measured": torch.zeros_like(m.first)})
         due = math.sqrt(2 * marginals_of(world).count)
-        return Memory(shared={"moved by a row": torch.tensor(due, dtype=world.dtype, device=world.device)})
+        return PartState(shared={"moved by a row": torch.tensor(due, dtype=world.dtype, device=world.device)})
 
     def ledger(self, sampling: Any, clients: int, rounds: int) -> Any:
         from dp_accounting import get_sigma_gaussian
@@ -87,20 +87,22 @@ class RowNoise(Privatise):
             try:
                 return adaptive(least_noise(adaptive, self.epsilon or 0.0, rounds) if z is None else z)
             except ValueError as error:
-                raise BadInput(f"privatise = row_noise: {error}") from None
+                raise BadInput(f"privatise = RowNoise: {error}") from None
         return RowLedger(get_sigma_gaussian(self.epsilon, self.delta) if z is None else z, self.delta)
 
-    def bound(self, rows: Tensor, mine: Memory) -> Tensor:
+    def bound(self, rows: Tensor, mine: PartState) -> Tensor:
         return rows.clamp(-EXACT, EXACT)
 
-    def noise(self, total: Tensor, ledger: Any, sensitivity: float, key: Tensor, mine: Memory) -> tuple[Tensor, Memory]:
+    def noise(self, total: Tensor, ledger: Any, sensitivity: float, key: Tensor, mine: PartState) -> tuple[Tensor,
+                                                                                                           PartState]:
         if self.select is not None:
             return self._select_and_measure(total, ledger.noise_multiplier * sensitivity, key.to(total.device), mine)
         due = mine.shared["moved by a row"]   # 0 once the counts are released: nothing more is sent
         drawn = noise.normals(key, len(total), total)
-        return total + ledger.noise_multiplier * sensitivity * due * drawn, Memory(shared={"moved by a row": 0 * due})
+        return total + ledger.noise_multiplier * sensitivity * due * drawn, PartState(shared={"moved by a "
+                                                                                              "row": 0 * due})
 
-    def _select_and_measure(self, errors: Tensor, z: float, key: Tensor, mine: Memory) -> tuple[Tensor, Memory]:
+    def _select_and_measure(self, errors: Tensor, z: float, key: Tensor, mine: PartState) -> tuple[Tensor, PartState]:
         """The noisy errors [cells] of the selected marginals, zero elsewhere, at a cost of rho = 1 / (2 z^2).
 
         Each of S selections costs 1 / (2 scale^2) with Gumbel noise on a score of sensitivity 1. The S marginals have
@@ -113,7 +115,7 @@ class RowNoise(Privatise):
         order = (worst + z * math.sqrt(2 * count) * gumbel).argsort(descending=True, stable=True)
         chosen = torch.zeros_like(measured).index_fill(0, order[measured[order].argsort(stable=True)][:count], 1)
         noisy = errors + 2 * z * math.sqrt(count) * noise.normals(seeds.fold(key, 1), len(errors), errors)
-        return noisy * chosen[marginal], Memory(shared={"marginal": marginal, "measured": measured + chosen})
+        return noisy * chosen[marginal], PartState(shared={"marginal": marginal, "measured": measured + chosen})
 
     def misfits(self, e: Any) -> Iterator[str]:
         if isinstance(e.local, MarginalCounts) and e.local.adaptive != (self.select is not None):
@@ -128,7 +130,7 @@ class RowNoise(Privatise):
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:
         if not isinstance(net := plan.experiment.net, SyntheticTable):
-            yield Problem(f"privatise = row_noise protects the counts of a synthetic table, but net = {net.name} is "
+            yield Problem(f"privatise = RowNoise protects the counts of a synthetic table, but net = {net._title} is "
                           "not one", "choose another privatise", "net")
             return
         rows, m = int(plan.world.shards.train.sum()), marginals_of(plan.world).count

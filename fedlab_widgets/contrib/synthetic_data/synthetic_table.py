@@ -122,7 +122,7 @@ class SyntheticTable(Net):
         from .genetic_search import GeneticSearch  # which imports this
 
         if not isinstance(e.server, GeneticSearch):
-            yield Problem(f"net = synthetic_table has no gradient, but server = {e.server.name} does not search for "
+            yield Problem(f"net = SyntheticTable has no gradient, but server = {e.server._title} does not search for "
                           "synthetic data",
                           "set server to 'genetic_search' and local to 'marginal_counts', or net to 'mlp'", "server")
 

@@ -76,8 +76,6 @@ class BoostedTrees(fl.Method):
 
     def train(self, model: Any, loader: Any, client: fl.Client) -> torch.Tensor:
         def total(margins: torch.Tensor, y: torch.Tensor) -> torch.Tensor:
-            if model.legacy:
-                return len(y) * client.loss(model.link, margins, y)
             return client.loss(model.link, margins, y, summed=True)
 
         tree, level = divmod(client.round - 1, model.depth)
@@ -166,7 +164,8 @@ class BoostedTrees(fl.Method):
     def misfits(self, e: Any) -> Iterator[str]:
         yield from super().misfits(e)
         if not isinstance(e.net, fl.TreeEnsemble):
-            yield fl.Problem(f"local = {self.name} grows trees, which net = {e.net.name} does not have",
+            yield fl.Problem(f"local = {type(self).__name__} grows trees, which net = {type(e.net).__name__} does not "
+                             "have",
                              "set net to 'tree_ensemble'", "net local")
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:

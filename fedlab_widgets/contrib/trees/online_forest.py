@@ -9,11 +9,10 @@ from torch import Tensor
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Block, Cohort, Interrupted, Memory, Space, State, Stop, Tamper, Trained, View
+from ...core.types import Block, Cohort, Interrupted, PartState, RunState, Stop, Tamper, TrainResult, UpdateLayout, View
 from ...core.world import World
 from ...parts.local.adamw import AdamW
-from ...parts.local.base import POLL
-from ...parts.local.server_step import ServerStep
+from ...parts.local.base import POLL, Local
 from .oblique_forest import ObliqueForest, gates, vote, with_one
 
 if TYPE_CHECKING:
@@ -23,7 +22,7 @@ DELTA = 0.01   # gap of a node below which its penalty is quadratic, as publishe
 
 
 @part
-class OnlineForest(ServerStep):
+class OnlineForest(Local):
     """Online learning of an oblique forest with a demographic parity penalty at every node (Aranyani).
 
     In round r each client receives the r-th of `stretches` equal parts of its samples; an absent client misses that
@@ -56,21 +55,21 @@ class OnlineForest(ServerStep):
     def adam(self) -> AdamW:
         return AdamW(lr=self.lr, weight_decay=0.0)
 
-    def gives(self, world: World) -> Space:
-        return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),
+    def gives(self, world: World) -> UpdateLayout:
+        return UpdateLayout((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),
                       *(Block(name, total.numel()) for name, total in self.init(world).shared.items())))
 
-    def init(self, world: World) -> Memory:
+    def init(self, world: World) -> PartState:
         trees, nodes, columns = world.layout.shapes[world.layout.names.index("node")]
         shapes = {"nodes": (2, trees * nodes, columns + 1), "answers": (2, 3)}
-        return self.adam.moments(world) | Memory(shared={
+        return self.adam.moments(world) | PartState(shared={
             name: torch.zeros(shape, dtype=world.dtype, device=world.device) for name, shape in shapes.items()})
 
     def steps_of(self, sizes: Tensor, largest: int) -> Tensor:
         return -(-sizes // (self.batch * self.stretches))
 
-    def train(self, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor, tamper: Tamper | None,
-              stop: Stop) -> Trained:
+    def train(self, world: World, start: Tensor, cohort: Cohort, mine: PartState, keys: Tensor, tamper: Tamper | None,
+              stop: Stop) -> TrainResult:
         adam, layout, device, good = self.adam, world.layout, world.device, world.data.favourable
         assert good is not None   # `problems_with_data` refuses it
         w, m, v, age = (t.clone(memory_format=torch.contiguous_format) for t in (start, *(
@@ -107,37 +106,37 @@ class OnlineForest(ServerStep):
                                              alpha=self.weight)
             adam.step(w, g, m, v, age, there[:, :1], self.lr)
             total += losses.detach()
-        return Trained(w, total / steps.clamp(min=1).to(total),
+        return TrainResult(w, total / steps.clamp(min=1).to(total),
                        {"nodes": nodes.flatten(1), "answers": answers.flatten(1)}, {"m": m, "v": v, "age": age})
 
-    def fold(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> Memory:
+    def fold(self, world: World, value: dict[str, Tensor], memory: PartState, share: float) -> PartState:
         came = share * len(world.eligible)
-        return Memory(memory.own, {name: total + came * value[name].view_as(total)
+        return PartState(memory.own, {name: total + came * value[name].view_as(total)
                                    for name, total in memory.shared.items()})
 
     def misfits(self, e: Any) -> Iterator[str]:
         if not isinstance(e.net, ObliqueForest):
-            yield Problem(f"local = online_forest penalises the nodes of a forest, but net = {e.net.name} has none",
+            yield Problem(f"local = OnlineForest penalises the nodes of a forest, but net = {e.net._title} has none",
                           "set net to 'oblique_forest', or local to 'sgd'", "net")
         if e.own_models:
             other = e.personalise or e.distribute
-            yield Problem(f"local = online_forest accumulates the statistics of one global forest, but {other.slot} = "
-                          f"{other.name} gives clients their own models", "remove it")
+            yield Problem(f"local = OnlineForest accumulates the statistics of one global forest, but {other.slot} = "
+                          f"{other._title} gives clients their own models", "remove it")
         if e.privatise is not None:
-            yield Problem("local = online_forest sends statistics with its update, but privatise = "
-                          f"{e.privatise.name} has one clipping norm for both", "remove it, or set local to 'sgd'",
+            yield Problem("local = OnlineForest sends statistics with its update, but privatise = "
+                          f"{e.privatise._title} has one clipping norm for both", "remove it, or set local to 'sgd'",
                           "privatise")
         if not (e.encode.lossless or e.encode.sums):
-            yield Problem(f"local = online_forest sends counts, which encode = {e.encode.name} would distort",
-                          "set encode to 'update'", "encode")
+            yield Problem(f"local = OnlineForest sends counts, which encode = {e.encode._title} would distort",
+                          "set encode to 'Uncompressed'", "encode")
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
         data, task = plan.world.data, plan.world.task.name
         if len(data.groups) != 2:
-            yield Problem(f"local = online_forest needs two groups, and task = {task} has {len(data.groups)}",
+            yield Problem(f"local = OnlineForest needs two groups, and task = {task} has {len(data.groups)}",
                           "name a column with two values in the task, or set local to 'sgd'", "task")
         if data.favourable is None:
-            yield Problem("local = online_forest compares the groups' rates of favourable predictions, but task = "
+            yield Problem("local = OnlineForest compares the groups' rates of favourable predictions, but task = "
                           f"{task} has no favourable label", "set the task's favourable label, or set local to 'sgd'",
                           "task")
 
@@ -147,14 +146,14 @@ class OnlineForest(ServerStep):
             yield (f"local.stretches = {self.stretches:,} spreads the samples over that many rounds, but the run has "
                    f"{rounds:,}, so {lost}. Set both to the same number")
 
-    def figures(self, plan: Plan, state: State) -> dict[str, float]:
+    def figures(self, plan: Plan, state: RunState) -> dict[str, float]:
         """Return the running accuracy and parity difference of all predictions so far, each made before training."""
         count, right, favourable = state.memory["local"].shared["answers"].cpu().double().T
         rates = favourable / count   # NaN until both groups came
         return {"running_accuracy": float(right.sum() / count.sum()),
                 "running_parity": float((rates[1] - rates[0]).abs())}
 
-    def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         now = self.figures(plan, state)
         return {"stream": View(
             "lines", "Online evaluation",

@@ -33,7 +33,7 @@ class Trees(nn.Module):
     split: Tensor
     edges: Tensor
     threshold: Tensor
-    leaf_steps, legacy = LeafSteps(), False
+    leaf_steps = LeafSteps()
 
     def __init__(self, edges: Tensor, outputs: int, trees: int, depth: int, passes: int = 0, classes: bool = True):
         super().__init__()
@@ -140,7 +140,7 @@ class TreeEnsemble(FittedNet):
         "training samples, at most half, that are made public to place the bins; 0 to use `binning`"))
     binning: Literal["quantiles", "grid", "legacy"] = Field(
         "quantiles", title="binning", json_schema_extra=OMIT_DEFAULT,
-        description="quantiles of summed counts, or a fixed grid; legacy is the grid with the steps of version 0.6")
+        description="quantiles of summed counts, or a fixed grid; legacy only opens the runs of version 0.6")
     earlier_defaults: ClassVar[dict[str, Any]] = {"binning": "legacy"}
 
     @property
@@ -162,22 +162,20 @@ class TreeEnsemble(FittedNet):
         return self.build(data.x.shape[1:], data.outputs)
 
     def adapt_to_loss(self, module: Any, task: Any, data: Data) -> None:
+        if self.binning == "legacy":   # a stored run, whose outputs have the default link
+            return
         order = data.y.cpu().reshape(len(data.y), -1).sum(1).argsort()   # so that the first and last class are tried
         y = load_batch(data.x, data.y, order[torch.arange(32) * (len(order) - 1) // 31])[1]
-        module.legacy = self.binning == "legacy"
-        total = task.summed_loss if module.legacy else task.additive_loss
 
         def tried(link: nn.Module) -> LeafSteps:
-            return LeafSteps.of(lambda margins, y: total(link(margins), y, data),
+            return LeafSteps.of(lambda margins, y: task.additive_loss(link(margins), y, data),
                                 module.value.new_zeros(len(y), module.value.shape[1]), y,
                                 data.kind in ("classification", "multilabel"))
 
         found = tried(module.link)
         for link in (nn.Identity(), nn.Flatten(0)):   # a loss may take a single logit or value, as [B, 1] or [B]
-            if found.flaw and not module.legacy and not (other := tried(link)).flaw:
+            if found.flaw and not (other := tried(link)).flaw:
                 module.link, found = link, other
-        if module.legacy:
-            found = LeafSteps(flaw="is unsafe with Newton steps" if found.rule == "gradient" else found.flaw)
         module.leaf_steps = found
 
     def warm(self, module: Any, data: Data) -> None:
@@ -189,14 +187,13 @@ class TreeEnsemble(FittedNet):
             edges.copy_((values[below] + values[(below + 1).clamp(max=len(values) - 1)]) / 2)
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:
-        if (flaw := plan.world.net.leaf_steps.flaw) and self.binning != "legacy":
-            yield Problem(f"net = {self.name} cannot minimise the task's loss, which {flaw}", "use a criterion such as "
-                          "nn.CrossEntropyLoss(weight=...), or a function that returns each sample's loss", "net task")
-
-    def remarks(self, plan: Any) -> Iterator[str]:
+        if self.binning == "legacy":
+            yield Problem("net.binning = 'legacy' is that of version 0.6, which trained differently",
+                          "set it to 'quantiles' or 'grid'", "net.binning", [{".binning": "quantiles"}])
         if flaw := plan.world.net.leaf_steps.flaw:
-            yield Problem(f"with net.binning = 'legacy', the task's loss {flaw}", "set it to 'quantiles'",
-                          "net.binning", [{".binning": "quantiles"}])
+            yield Problem(f"net = {self._title} cannot minimise the task's loss, which {flaw}", "use a criterion such "
+                          "as nn.CrossEntropyLoss(weight=...), or a function that returns each sample's loss",
+                          "net task")
 
     def stages(self, e: Any) -> Iterator[Stage]:
         """Checks by the simulation, which change nothing."""

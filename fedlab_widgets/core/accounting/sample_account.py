@@ -37,7 +37,7 @@ class SampleAccount:
     statistics: StatisticsNoise
     delta: float
     has_target: bool = False
-    is_quick: bool = False   # whether the run has `Change.QUICK_CALIBRATION`
+    is_quick: bool = False   # False for the slower search of some stored runs, which found slightly other noise
     attempts: int = 1        # how often the statistics before the first round and after the last may have been drawn
 
     def epsilon(self, clients: Iterable[tuple[int, int]], finished: bool) -> float:

@@ -24,9 +24,6 @@ TARGET_FIRST = {"y_true", "y", "y1", "labels_true", "labels", "label", "target",
 class Scores:
     """The metrics of one set of samples: a client's, a group's or the test set."""
 
-    _undefined = math.nan   # the value of a ratio whose denominator is 0
-    _omits_undefined_labels = True   # from a multi-label average of AUCs or average precisions
-
     def __init__(self, metrics: Sequence[Metric], data: Data):
         self.metrics, self.data = metrics, data
         self._per_image = data.kind == "segmentation" and any(metric.per_image for metric in metrics)
@@ -197,8 +194,8 @@ class Scores:
         if metric.function is None:
             return self._from_sklearn(metric)
         if metric.from_scorer or next(iter(parameters(metric.function)), "") in TARGET_FIRST:
-            options: dict[str, Any] = {} if self._positive(metric) is None else {"pos_label": 1}
-            value = self._call(metric.function, *self._arrays(metric.function, metric), **options)
+            options: dict[str, Any] = {} if metric.positive(self.data) is None else {"pos_label": 1}
+            value = value_or_nan(metric.function, *self._arrays(metric.function, metric), **options)
         else:
             outputs, y, _ = zip(*self._kept, strict=True)
             value = metric.function(joined(outputs, 0), joined(y, self.data.ignore_index))
@@ -242,10 +239,7 @@ class Scores:
                                   "jaccard": predicted + actual - hits}[name])
 
     def _ratio(self, a: np.ndarray, b: np.ndarray) -> np.ndarray:
-        return np.divide(a, b, out=np.full(len(a), self._undefined), where=b > 0)
-
-    def _positive(self, metric: Metric) -> int | None:
-        return metric.positive(self.data)
+        return np.divide(a, b, out=np.full(len(a), math.nan), where=b > 0)
 
     def _from_sklearn(self, metric: Metric) -> float:
         found = sklearn_function(metric.key)
@@ -257,13 +251,14 @@ class Scores:
             return math.nan
         ranks = metric.key.startswith(("roc_auc", "average_precision"))
         by_label = options.get("average") not in ("micro", "samples")
-        if ranks and y.ndim == 2 and by_label and self._omits_undefined_labels:
+        if ranks and y.ndim == 2 and by_label:   # labels without a value are left out of the average
             defined = y.any(0) & ~(y.all(0) & metric.key.startswith("roc_auc"))
             if not defined.any():
                 return math.nan
             y, predicted = y[:, defined], predicted[:, defined]
         elif ranks and y.ndim < predicted.ndim:
-            present = self._ranked_classes(y, predicted.shape[1], by_label)
+            # A client may lack some classes, so an average by label is over those that it has.
+            present = np.unique(y) if by_label else np.arange(predicted.shape[1])
             if options.get("multi_class") == "ovo":
                 options["labels"] = np.arange(predicted.shape[1])
             else:
@@ -271,19 +266,12 @@ class Scores:
         elif not ranks and y.ndim == 1 and "labels" in parameters(function):
             options["labels"] = np.arange(max(len(self.data.labels), *predicted.shape[1:], 2))
         try:
-            return float(self._call(function, y, predicted, **options))
+            return float(value_or_nan(function, y, predicted, **options))
         except (ValueError, TypeError) as error:
             if metric.for_regression:   # logarithms and deviances are undefined while a prediction is negative
                 return math.nan
             raise BadInput(f"metrics: {metric.name} cannot be computed for this task ({error}). Choose another "
                            "metric, or pass a function.") from None
-
-    def _ranked_classes(self, y: np.ndarray, classes: int, by_label: bool) -> np.ndarray:
-        """A client may lack some classes, so an average by label is over those that it has."""
-        return np.unique(y) if by_label else np.arange(classes)
-
-    def _call(self, function: Callable, y: np.ndarray, predicted: np.ndarray, **options: Any) -> Any:
-        return value_or_nan(function, y, predicted, **options)
 
     def _arrays(self, function: Callable, metric: Metric) -> tuple[np.ndarray, np.ndarray]:
         """(y_true, y_pred) as scikit-learn takes them, or (y_true, probabilities) if the function asks for scores.
@@ -294,7 +282,7 @@ class Scores:
         scores, y, offsets = (torch.cat(column) for column in zip(*aligned, strict=True))
         if self.data.kind in ("regression", "other"):
             return _column(y.double()), _column(scores)
-        wanted, positive = "".join([*parameters(function)][1:2]), self._positive(metric)
+        wanted, positive = "".join([*parameters(function)][1:2]), metric.positive(self.data)
         if "decision" in wanted:
             predicted = scores[:, 1] - scores[:, 0] if scores.shape[1] == 2 else scores
         elif metric.takes_scores or "score" in wanted or "prob" in wanted or name_of(function) == "log_loss":

@@ -166,7 +166,7 @@ class Stack:
     def of(cls, net: nn.Module, layout: Layout, task: "Task") -> tuple["Stack | None", str]:
         """(the net as a stack, "") or (None, why it is none)."""
         if not task.by_cross_entropy:
-            return None, f"task {task.name} has a custom loss"
+            return None, f"task {task._title} has a custom loss"
         if type(net) is not nn.Sequential:
             return None, f"the model is a {type(net).__name__}, not a Sequential of Linear layers"
         layers: list[Dense] = []

@@ -27,8 +27,7 @@ class _Gradients(NamedTuple):
 
 
 def clipped_gradient(net: ConvNet, layout: Layout, w: Tensor, x: Tensor, y: Tensor, clip: float,
-                     fused: bool = True, dropout: SampleMasks | None = None,
-                     factors: Tensor | None = None) -> tuple[Tensor, Tensor]:
+                     dropout: SampleMasks | None = None, factors: Tensor | None = None) -> tuple[Tensor, Tensor]:
     """Clip the gradient of each sample's cross-entropy to norm `clip`, and sum the results.
 
     The blocks depend on the model and the number of samples alone and are added in order, so the number of threads
@@ -41,7 +40,6 @@ def clipped_gradient(net: ConvNet, layout: Layout, w: Tensor, x: Tensor, y: Tens
         x: Inputs [B, ...].
         y: Class labels [B].
         clip: The maximum norm.
-        fused: Whether convolutions may run in the kernel of a `ConvBlock`.
         dropout: The source of dropout masks, in place of torch's generator.
         factors: Multiply the clipped gradients, [B].
 
@@ -54,10 +52,9 @@ def clipped_gradient(net: ConvNet, layout: Layout, w: Tensor, x: Tensor, y: Tens
     masks = _masks(net, x, dropout) if net.is_random else {}
     held = sum(weights[layer.weight].numel() for layer in layers if isinstance(layer, Convolution))
     count = -(-len(x) // max(1, min(BLOCK, HELD // max(held, 1))))
-    if fused:
-        layers = ConvNet.of_layers(layers, per_sample=True).layers
-        if count > 2 and held <= SMALL and not any(isinstance(layer, Convolution) for layer in layers):
-            count = -(-count // 2)
+    layers = ConvNet.of_layers(layers, per_sample=True).layers
+    if count > 2 and held <= SMALL and not any(isinstance(layer, Convolution) for layer in layers):
+        count = -(-count // 2)
     count = min(count + count % 2 if count > 1 else 1, len(x))   # an even number keeps two cores equally busy
 
     def block(i: int) -> tuple[Weights, Tensor]:

@@ -1,4 +1,4 @@
-"""The other names under which classes, fields and arguments are accepted, and the one name that users are shown.
+"""The names from other libraries, and the American spellings, under which classes and arguments are also accepted.
 
 A field is written as "slot.name", or as "name" if its class has no slot. A name that exists is never an alias, so a
 user's own part may have a field called `batch_size`.
@@ -17,9 +17,7 @@ from ..errors import BadInput
 from ..imports import PACKAGE
 
 TABLE = tomllib.loads(Path(__file__).with_name("synonyms.toml").read_text(encoding="utf-8"))
-PUBLIC_NAMES: dict[str, str] = TABLE["classes"]
-_SOURCE_NAMES = {public: name for name, public in PUBLIC_NAMES.items()}
-_SOURCE_NAMES |= {other: name for name, others in TABLE["other_names"].items() for other in others.split()}
+_OUR_NAMES = {other: name for name, others in TABLE["other_names"].items() for other in others.split()}
 _AMERICAN = re.compile("|".join(TABLE["spellings"]), re.IGNORECASE)
 
 
@@ -35,33 +33,13 @@ def our_spelling(name: str) -> str:
     return _AMERICAN.sub(lambda stem: stem[0][0] + TABLE["spellings"][stem[0].lower()][1:], name)
 
 
-def source_name(name: str) -> str:
-    """The name in the source of the class or function that a user asks for.
+def our_name(name: str) -> str:
+    """Our name of the class or function that a user asks for.
 
-    >>> source_name("CentralDP"), source_name("Quantize"), source_name("Krum")
-    ('Gaussian', 'Quantise', 'Krum')
+    >>> our_name("SecAgg"), our_name("Quantize"), our_name("Krum")
+    ('SecureAggregation', 'Quantise', 'Krum')
     """
-    return _SOURCE_NAMES.get(name) or our_spelling(name)
-
-
-def public_name(cls: type) -> str:
-    """The name of a class in messages and generated code."""
-    return PUBLIC_NAMES.get(cls.__name__, cls.__name__) if _is_built_in(cls) else cls.__name__
-
-
-def public_field(cls: Any, name: str) -> str:
-    """The name of a spec's field in messages and generated code."""
-    public = TABLE["fields"].get(f"{getattr(cls, 'slot', '')}.{name}", name)
-    return name if public in cls.model_fields else public
-
-
-def public_path(path: str) -> str:
-    """The same for a dotted path from an experiment.
-
-    >>> public_path("attack.liars")
-    'attack.malicious'
-    """
-    return f"{path.rpartition('.')[0]}.{TABLE['fields'][path]}" if path in TABLE["fields"] else path
+    return _OUR_NAMES.get(name) or our_spelling(name)
 
 
 @lru_cache(maxsize=4096)
@@ -135,12 +113,12 @@ def spec_arguments(cls: Any, positional: tuple[Any, ...], keywords: dict[str, An
         return keywords
     main = main_field(cls)
     if not main or len(positional) > 1:
-        allowed = f"only {public_field(cls, main)}" if main else "no argument"
-        names = ", ".join(public_field(cls, name) for name in cls._arguments())
+        allowed = f"only {main}" if main else "no argument"
+        names = ", ".join(cls._arguments())
         advice = f"; pass values by name, choosing from {names}" if names else ""
-        raise UnknownKeyword(f"{public_name(cls)} takes {allowed} by position{advice}")
+        raise UnknownKeyword(f"{cls.__name__} takes {allowed} by position{advice}")
     if main in keywords:
-        raise UnknownKeyword(f"{public_field(cls, main)} is given both by position and by name; give it only once")
+        raise UnknownKeyword(f"{main} is given both by position and by name; give it only once")
     return {main: positional[0], **keywords}
 
 

@@ -6,7 +6,7 @@ import zlib
 from collections.abc import Mapping
 from typing import Any
 
-from ...compat.full_text import full_text
+from .full_text import full_text
 
 SHORT = 8   # items in a list that may still be a setting
 

@@ -10,9 +10,8 @@ import annotated_types as at
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
-from .aliases import TABLE, fields_with_slots, public_field, public_name
+from .aliases import TABLE, fields_with_slots
 from .auto import declared_default
-from .message_names import shown_key
 from .synonyms import keyword_hint, paths_called
 
 WORDS = {int: "an integer", float: "a number", bool: "true or false", str: "a string"}
@@ -74,7 +73,7 @@ def sentence(cls: type[BaseModel], name: str | None, line: dict, shelf: dict[str
     """
     field = cls.model_fields.get(name)
     if line["type"] == "extra_forbidden":
-        return f"is not a field of {public_name(cls)}; {_hint(cls, str(name), line['input'], shelf)}"
+        return f"is not a field of {cls.__name__}; {_hint(cls, str(name), line['input'], shelf)}"
     if field is None:
         return line["msg"]
     if line["type"] == "missing":
@@ -90,14 +89,14 @@ def sentence(cls: type[BaseModel], name: str | None, line: dict, shelf: dict[str
 def _hint(cls: type[BaseModel], name: str, value: object, shelf: dict[str, type[BaseModel]]) -> str:
     """Where a field that is not there may have been meant."""
     slot = getattr(cls, "slot", "")
-    owners = [shown_key(key, owner) for key, owner in shelf.items() if name in owner.model_fields]
+    owners = [owner.__name__ for owner in shelf.values() if name in owner.model_fields]
     own = fields_with_slots(cls)
     is_listed = f"{slot}.{name}" in TABLE["keywords"]   # advice would then lead back to this very path
     elsewhere = bool(slot or "local" in own) and f"{slot}.{name}" not in paths_called(name) and not is_listed
     has_advice = any(name in names.split() for names in TABLE["advice"]) and not is_listed
     if hint := keyword_hint(name, value, own, has_advice or elsewhere and not owners):
         return hint
-    arguments = [public_field(cls, name) for name in getattr(cls, "_arguments", cls.model_fields.copy)()]
+    arguments = [*getattr(cls, "_arguments", cls.model_fields.copy)()]
     near = difflib.get_close_matches(name, arguments, 1)
     if near:
         return f"did you mean {near[0]!r}?"

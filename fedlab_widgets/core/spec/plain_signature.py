@@ -10,7 +10,7 @@ from typing import Annotated, Any, Literal, TypeVar, Union, get_args, get_origin
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
-from .aliases import main_field, public_field
+from .aliases import main_field
 from .auto import declared_default
 
 _Public = TypeVar("_Public")
@@ -38,7 +38,7 @@ def spec_signature(cls: Any) -> Signature:
     if not vars(cls.__init__).get("__pydantic_base_init__"):   # it has a constructor of its own
         own = inspect.signature(cls.__init__)
         return _plain(own.replace(parameters=[*own.parameters.values()][1:]))
-    parameters = {name: _parameter(public_field(cls, name), field) for name, field in cls._arguments().items()}
+    parameters = {name: _parameter(name, field) for name, field in cls._arguments().items()}
     main = parameters.pop(main_field(cls), None)
     positional = [main.replace(kind=Parameter.POSITIONAL_OR_KEYWORD)] if main else []
     return Signature([*positional, *parameters.values()])

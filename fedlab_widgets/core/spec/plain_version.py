@@ -11,8 +11,6 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from .aliases import public_name
-
 FOLDER = Path(__file__).with_name("plain_versions")
 _Class = TypeVar("_Class", bound=type)
 
@@ -34,7 +32,7 @@ def plain_version(file: str, **renamed: str) -> Callable[[_Class], _Class]:
         PLAIN_VERSIONS[cls] = PlainVersion(text, renamed)
         description, heading, references = inspect.cleandoc(cls.__doc__ or "").partition("\n\nReferences:")
         cls.__doc__ = (f"{description}\n\nThis is the algorithm in plain PyTorch. To edit it, use "
-                       f"`fl.source(fl.{public_name(cls)}())`.\n\n{textwrap.indent(text.rstrip(), ' ' * 4)}"
+                       f"`fl.source(fl.{cls.__name__}())`.\n\n{textwrap.indent(text.rstrip(), ' ' * 4)}"
                        f"{heading}{references}")
         return cls
 

@@ -7,7 +7,6 @@ from contextlib import contextmanager
 from typing import Any, Self
 
 from ..errors import BadInput
-from .message_names import with_public_names
 
 
 class Problem(str):
@@ -34,7 +33,7 @@ class Problem(str):
 
     def __new__(cls, text: str, fix: str = "", paths: str | Iterable[str] = (),
                 changes: Iterable[Mapping[str, Any]] = ()) -> Self:
-        text, fix = with_public_names(str(text)), fix and with_public_names(fix)
+        text = str(text)
         self = super().__new__(cls, f"{text}; {fix}" if fix else text)
         self.text, self.fix = text, fix
         self.paths = tuple(paths.split() if isinstance(paths, str) else paths)
@@ -57,7 +56,7 @@ class Problem(str):
 
 
 class PrivacyProblem(Problem):
-    """A reason why a privacy guarantee would not hold. A stored run still opens and resumes, with a warning."""
+    """A reason why a privacy guarantee would not hold. A stored run still opens, with a warning."""
 
 
 def problems_of(error: BadInput) -> tuple[Problem, ...]:

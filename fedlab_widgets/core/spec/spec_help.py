@@ -12,7 +12,6 @@ from typing import get_args
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
-from .aliases import public_field
 from .auto import declared_default
 from .bibliography import cited
 from .plain_signature import default_code
@@ -23,7 +22,7 @@ PACKAGE = __name__.partition(".")[0]
 def document_fields(cls: type[BaseModel], skip: Collection[str] = ()) -> None:
     """Insert each field's description and default after the first paragraph of a docstring without an Args section."""
     _add_references(cls)
-    fields = {public_field(cls, name): field for name, field in cls.model_fields.items() if name not in skip}
+    fields = {name: field for name, field in cls.model_fields.items() if name not in skip}
     if not cls.__doc__ or "Args:" in cls.__doc__ or not fields:
         return
     summary, _, rest = inspect.cleandoc(cls.__doc__).partition("\n\n")

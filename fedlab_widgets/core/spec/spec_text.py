@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .aliases import public_field
 from .auto import AUTO, auto_names, written_alike, written_default
 from .data_fields import Shape, shown
 
@@ -57,8 +56,7 @@ def keyword_texts(cls: type[Spec], values: Mapping[str, Any]) -> list[str]:
         value = values[name]
         if name in cls.model_fields and not cls.model_fields[name].repr:
             value = shown(value, cls, name)
-        keyword = public_field(cls, name)
-        texts.append(f"{keyword}=<{value}>" if isinstance(value, Shape) else f"{keyword}={value!r}")
+        texts.append(f"{name}=<{value}>" if isinstance(value, Shape) else f"{name}={value!r}")
     return texts
 
 

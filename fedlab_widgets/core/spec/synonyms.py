@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from torch.optim import SGD, Adam, AdamW, Optimizer
 
 from .aliases import TABLE as _TABLE
-from .aliases import our_spelling, public_name, public_path
+from .aliases import our_spelling
 
 _METHODS, _PART_NAMES = _TABLE["methods"], _TABLE["part_names"]
 # Our value as code, for the keywords whose value means something else there.
@@ -57,7 +57,7 @@ def keyword_hint(name: str, value: Any, own: Container[str], elsewhere: bool = T
     for path in paths:
         *_, slot, field = f".{path}".split(".")
         if f"{slot}.{field}" in own or field in own:
-            field = public_path(path).rpartition(".")[2]
+            field = path.rpartition(".")[2]
             return f"here it is called {field!r}; use {field}={code}"
     if not elsewhere:
         return ""
@@ -65,14 +65,14 @@ def keyword_hint(name: str, value: Any, own: Container[str], elsewhere: bool = T
         taker = "fl.run or fl.sweep" if paths[0].startswith("run.") else "a reader such as fl.from_frame"
         return f"give {paths[0].partition('.')[2]}={code} to {taker}"
     advice = [text.format(code) for names, text in _TABLE["advice"].items() if name in names.split()]
-    ways = (f"set {public_path(path)}, as in experiment.changed({_change(path, code)})" for path in paths)
+    ways = (f"set {path}, as in experiment.changed({_change(path, code)})" for path in paths)
     return ", or ".join(advice or ways)
 
 
 def _change(path: str, code: str) -> str:
     for change, paths in _TABLE["parts"].items():
         if path in paths.split():
-            return change.format(f"{public_path(path).rpartition('.')[2]}={code}")
+            return change.format(f"{path.rpartition('.')[2]}={code}")
     return f"{path.replace('.', '__')}={code}"
 
 
@@ -106,7 +106,7 @@ class MemberHints:
 
 
 def missing_member(owner: object, name: str, hint: str) -> AttributeError:
-    text = f"{public_name(type(owner))!r} object has no attribute {name!r}"
+    text = f"{type(owner).__name__!r} object has no attribute {name!r}"
     return AttributeError(f"{text}; use {hint}" if hint else text, name=name, obj=owner)
 
 

@@ -11,7 +11,7 @@ import safetensors.torch
 import torch
 from torch import Tensor
 
-from ..client_table import SpillFile, Table, held_bytes
+from ..client_table import ClientTable, SpillFile, held_bytes
 from ..data.device_copies import download, upload, wait_for
 from ..errors import BadInput
 from ..tensor_file import DTYPES, KINDS, LazyTensor, bytes_of, pieces
@@ -21,10 +21,10 @@ SERVER_STATE = "server state"   # the shared entry that holds `server.state`
 SEQUENCES = {"list": list, "tuple": tuple, "set": set}
 
 
-class BytesTable(Table):
+class BytesTable(ClientTable):
     """A table of byte strings of any length, one per client, padded with zeros when several are read.
 
-    Those that exceed the memory limit of `Table` go to a file. Its slots have powers of two as sizes and are reused,
+    Those above the memory limit of `ClientTable` go to a file. Its slots have powers of two as sizes and are reused,
     so rewriting does not grow it.
     """
 

@@ -16,7 +16,7 @@ from torch import Tensor
 from torch.overrides import TorchFunctionMode
 
 from ..errors import BadInput
-from ..types import Combined
+from ..types import AggregationResult
 from .user_objects import user_defines
 
 
@@ -90,7 +90,7 @@ def _converted(value: Any, form: Any, hook: str) -> Any:
         if not isinstance(value, (tuple, list)) or len(value) != 2:
             raise BadInput(f"{hook} must return two values: {'x and y' if form[1] else 'its result and its state'}")
         return tuple(_converted(one, its, hook) for one, its in zip(value, form, strict=True))
-    if isinstance(value, Combined):
+    if isinstance(value, AggregationResult):
         rows = None if value.rows is None else _converted(value.rows, replace(form, shape=None), hook)
         return replace(value, value=_converted(value.value, form, hook), rows=rows)
     if isinstance(value, dict) and form == Form():

@@ -23,6 +23,8 @@ from .redefinitions import outdated
 
 S = TypeVar("S", bound=Spec)
 MAX_LISTED = 8   # objects per slot that menus offer; each stays in memory
+# Begins the fingerprint of a part's class. Those of other formats cover other attributes, and cannot be compared.
+CLASS_FORMAT = "2:"
 
 
 @dataclass(eq=False)
@@ -63,6 +65,10 @@ class UserObject(Part):
 
     def model_post_init(self, context: Any, /) -> None:
         self._relink(_Link(_STORED.get((self.slot, self.sha256))))
+
+    @property
+    def _title(self) -> str:
+        return self.title or type(self).__name__
 
     def _as_call(self) -> Call:
         """The object's name stands for it, in place of its fingerprints."""
@@ -244,10 +250,7 @@ def implements(part: Part, *hooks: str) -> bool:
     """
     cls = type(part)
     base = next(base for base in reversed(cls.__mro__) if "slot" in vars(base))
-    # An older part may switch its hook off with a property in place of the flag that used to announce it.
-    return any(getattr(cls, hook) is not getattr(base, hook)
-               and all(getattr(part, flag) == on for flag, on in cls.hook_flags.get(hook, {}).items())
-               for hook in hooks)
+    return any(getattr(cls, hook) is not getattr(base, hook) for hook in hooks)
 
 
 def runs_user_code(*parts: Part | None) -> bool:
@@ -258,8 +261,8 @@ def runs_user_code(*parts: Part | None) -> bool:
 
 def class_fingerprints(*specs: Spec) -> dict[str, str]:
     """The fingerprints of the user-defined part classes among these specs and inside them, by class name."""
-    return {type(part).__name__: code_fingerprint(type(part)) for spec in specs for part in (spec, *parts_in(spec))
-            if isinstance(part, Part) and is_custom_class(part)}
+    return {type(part).__name__: CLASS_FORMAT + code_fingerprint(type(part)) for spec in specs
+            for part in (spec, *parts_in(spec)) if isinstance(part, Part) and is_custom_class(part)}
 
 
 def code_versions(spec: Spec) -> dict[str, str]:
@@ -271,4 +274,5 @@ def code_versions(spec: Spec) -> dict[str, str]:
 def edited_parts(spec: Spec, settings: Mapping[str, Any]) -> list[str]:
     """Names of the user's classes and objects whose code differs from a run's; `settings` is `Started.settings`."""
     recorded = settings.get("code", {})
-    return [name for name, now in code_versions(spec).items() if recorded.get(name, now) != now]
+    return [name for name, now in code_versions(spec).items() if (then := recorded.get(name, now)) != now
+            and then.startswith(CLASS_FORMAT) == now.startswith(CLASS_FORMAT)]

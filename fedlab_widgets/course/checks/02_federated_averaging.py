@@ -9,8 +9,8 @@ import torch
 
 from ...parts.aggregate.base import Aggregate
 from ...parts.local.sgd import SGD
-from ...parts.schedule.lockstep import Lockstep
-from ...parts.schedule.samplers import Fixed
+from ...parts.schedule.lockstep import Synchronous
+from ...parts.schedule.samplers import UniformSampler
 from ..built_in import aggregated, built_in, compare, compare_parts, hospitals
 from ..expect import as_array, close, expect, explanation, in_short
 from ..try_code import Unwritten
@@ -88,7 +88,8 @@ def fedavg(answer: Callable) -> str | None:
     # Each client holds copies of one sample, so the result does not depend on how batches are shuffled.
     copies = [(x[y == k % 2][:1].repeat(n, 1), torch.full((n,), k % 2))
               for k, ((x, y), n) in enumerate(zip(clients, (10, 7, 4, 13), strict=True))]
-    sampled = built_in(copies, rounds=3, local=SGD(lr=0.02, epochs=2, batch=4), schedule=Lockstep(sampler=Fixed(m=2)))
+    sampled = built_in(copies, rounds=3, local=SGD(lr=0.02, epochs=2, batch=4),
+                       schedule=Synchronous(sampler=UniformSampler(m=2)))
     batch_sizes: list[int] = []
 
     def record(_: torch.nn.Module, inputs: tuple, logits: torch.Tensor) -> None:

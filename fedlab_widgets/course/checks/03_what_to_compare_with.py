@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import torch
 
-from ...parts.distribute.keep_layers import KeepLayers
+from ...parts.distribute.keep_layers import LocalLayers
 from ...parts.local.sgd import SGD
 from ..built_in import built_in, hospitals, initial_model
 from ..expect import as_array, expect, in_short
@@ -38,7 +38,7 @@ def baselines(answer: Callable) -> str | None:
             return f"it returns {in_short(found)}; return two values, the local-only and the centralised accuracy"
         for value, name, parts in zip(found, ("local-only", "centralised"), (clients, [(x, y)]), strict=True):
             right = built_in(parts, rounds=1, local=SGD(lr=lr, steps=steps, batch=None),
-                             distribute=KeepLayers(layers=("*",)))[-1].metrics["accuracy"]
+                             distribute=LocalLayers(layers=("*",)))[-1].metrics["accuracy"]
             assert right is not None
             if value > 1:
                 return f"your {name} accuracy is {value:.4g}; return a fraction from 0 to 1"

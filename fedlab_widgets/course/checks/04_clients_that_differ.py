@@ -9,8 +9,8 @@ import numpy as np
 from ...parts.aggregate.mean import Mean
 from ...parts.correct.control_variate import ControlVariate
 from ...parts.local.sgd import SGD
-from ...parts.schedule.lockstep import Lockstep
-from ...parts.schedule.samplers import Fixed
+from ...parts.schedule.lockstep import Synchronous
+from ...parts.schedule.samplers import UniformSampler
 from ..built_in import built_in, compare, compare_parts, hospitals
 from ..expect import expect
 
@@ -34,7 +34,8 @@ def my_scaffold(answer: Callable) -> str | None:
     def case(rounds: int, cohort: int, advice: str) -> str | None:
         return compare_parts({"method": answer()}, {"method": "scaffold"},
                              f"after round {rounds} with {cohort} of 4 clients", advice, rounds=rounds,
-                             local=SGD(lr=0.3, epochs=2, batch=64), schedule=Lockstep(sampler=Fixed(m=cohort)))
+                             local=SGD(lr=0.3, epochs=2, batch=64),
+                             schedule=Synchronous(sampler=UniformSampler(m=cohort)))
 
     return (case(1, 4, "All control variates start at 0, so this round is FedAvg")
             or case(2, 4, "Step along gradient - c_k + c, count the steps of all epochs and batches, and weight the "

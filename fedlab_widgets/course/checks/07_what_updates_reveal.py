@@ -7,8 +7,8 @@ from collections.abc import Callable
 import numpy as np
 import torch
 
-from ...core.types import Block, Memory, Space
-from ...parts.encode.secure_sum import SecureSum
+from ...core.types import Block, PartState, UpdateLayout
+from ...parts.encode.secure_sum import SecureAggregation
 from ..expect import as_array, close, expect, in_short
 
 UPDATES, MASKS = (4, 3, 2), (100, 2000, 30000)
@@ -47,8 +47,8 @@ def secure_aggregation(answer: Callable) -> str | None:
     updates = torch.randn(len(clients), 6, generator=generator, dtype=torch.float64)
     masks = {(k, j): torch.randint(modulus, (6,), generator=generator) for k in clients for j in clients if k < j}
     masks |= {(j, k): mask for (k, j), mask in masks.items()}
-    protocol, codec, space = answer(), SecureSum(), Space((Block("update", 6),))
-    arrays, _ = codec.encode(updates.clone(), space, torch.zeros(len(clients), dtype=torch.int64), Memory())
+    protocol, codec, space = answer(), SecureAggregation(), UpdateLayout((Block("update", 6),))
+    arrays, _ = codec.encode(updates.clone(), space, torch.zeros(len(clients), dtype=torch.int64), PartState())
     messages = {}
     for k in clients:
         shared = {j: masks[k, j].clone() for j in clients if j != k}

@@ -8,9 +8,9 @@ import numpy as np
 import torch
 
 from ...core.accounting.accountant import Everyone, Ledger
-from ...core.types import Memory
+from ...core.types import PartState
 from ...parts.aggregate.mean import Mean
-from ...parts.privatise.gaussian import Gaussian
+from ...parts.privatise.gaussian import CentralDP
 from ..expect import as_array, close, expect, in_short
 
 SAME_NOISE = "two calls add the same noise, which would cancel in their difference; draw new noise every time"
@@ -36,14 +36,14 @@ def my_gaussian(answer: Callable) -> str | None:
     """`MyGaussian`: its clipping exactly, and its noise by distribution."""
     updates = torch.tensor([[3.0, 4.0], [0.3, -0.4], [0.0, 0.0], [-12.0, 5.0]])
     mechanism, given = answer(clip=2.0), updates.clone()
-    found, right = mechanism.bound(given, Memory()), Gaussian(clip=2.0).bound(updates, Memory())
+    found, right = mechanism.bound(given, PartState()), CentralDP(clip=2.0).bound(updates, PartState())
     if not close(found, right, atol=1e-5):
         return (f"with clip=2 it turns {in_short(updates)} into {in_short(found)}, not {in_short(right)}. Scale each "
                 "client's update as a whole, and leave those within the bound unchanged")
     if not torch.equal(given, updates):
         return "`bound` modifies its input; return a new tensor"
     ledger, total = Ledger(Everyone(), 3.0, 1e-5), torch.full((40_000,), 5.0)
-    first, second = (mechanism.noise(total.clone(), ledger, 1.0, torch.tensor(key), Memory())[0] for key in (0, 1))
+    first, second = (mechanism.noise(total.clone(), ledger, 1.0, torch.tensor(key), PartState())[0] for key in (0, 1))
     levels = torch.tensor([0.01, 0.16, 0.5, 0.84, 0.99])
     # 40,000 draws estimate the outer quantiles with a standard error of 0.11.
     if not close(first.float().quantile(levels), torch.distributions.Normal(5, 6).icdf(levels), atol=0.7):
@@ -80,8 +80,8 @@ def dp_aggregate(answer: Callable) -> str | None:
 
 
 def _dp_aggregate(updates: torch.Tensor, clip: float, noise_multiplier: float, expected: float) -> torch.Tensor:
-    mechanism = Gaussian(clip=clip, noise_multiplier=noise_multiplier)
+    mechanism = CentralDP(clip=clip, noise_multiplier=noise_multiplier)
     mean, weights = Mean(weights="uniform", denominator="expected"), torch.ones(len(updates))
-    total = mean.fold(None, mechanism.bound(updates, Memory()), weights)
-    total, _ = mechanism.noise(total, Ledger(Everyone(), noise_multiplier, 1e-5), 1.0, torch.tensor(0), Memory())
+    total = mean.fold(None, mechanism.bound(updates, PartState()), weights)
+    total, _ = mechanism.noise(total, Ledger(Everyone(), noise_multiplier, 1e-5), 1.0, torch.tensor(0), PartState())
     return mean.finish(total, weights, expected)

@@ -17,6 +17,7 @@ from ...runs.store.about import About
 from ...runs.store.answer_sheet import AnswerSheet
 from ...runs.store.run_folder import ABOUT, EVENTS, SPEC, is_run
 from ...runs.store.run_list import Listed, began
+from ...stored.migration import migrated
 from .hand_in_files import ARCHIVE, UNSUPPORTED, Listing, Parts
 from .people import Roster, Work, identify, plain
 
@@ -86,7 +87,7 @@ def _run(listing: Listing, folder: Parts, found: HandIns) -> Work:
     if SPEC not in content:
         raise ValueError(f"its {SPEC} is missing")
     try:
-        spec = settings(json.loads(content[SPEC]))
+        spec = settings(migrated(json.loads(content[SPEC])))
     except (ValueError, AttributeError, RecursionError) as error:
         raise ValueError(f"its {SPEC} is damaged ({error})") from None
     record = event_log.complete_lines(content.get(EVENTS, b""))

@@ -14,7 +14,7 @@ from ...core.layout import HEAD
 from ...core.net_kinds import kinds_of, named_for, with_kinds
 from ...core.round_state import Round, Work
 from ...core.spec.problem import Problem, problems_of, refuse
-from ...core.types import Cohort, Memory, State
+from ...core.types import Cohort, PartState, RunState
 from ...core.world import PersonalWorld, World
 from ...experiments.incompatibilities import misfits
 from ...parts.schedule.participation import Participation
@@ -43,13 +43,14 @@ class Architecture(Plan):
     def parts(self) -> Iterator[tuple[str, Any]]:
         return ((path, part) for path, part in super().parts() if not path.startswith(COMMON))
 
-    def state_in(self, whole: State) -> State:
+    def state_in(self, whole: RunState) -> RunState:
         suffix = named_for("", self.kind)
         own = {place.removesuffix(suffix): m for place, m in whole.memory.items() if place.endswith((suffix, *CLOCKS))}
         return replace(whole, model=whole.model[self.columns], own=own.pop("kept").own.get("layers"), memory=own)
 
     def round_in(self, whole: Any) -> Round:
-        def on_clients(work: Work, state: State, some: Cohort) -> Iterator[Any]:   # workers hold the whole run's plan
+        def on_clients(work: Work, state: RunState,
+                       some: Cohort) -> Iterator[Any]:   # workers hold the whole run's plan
             return whole.on_clients(lambda plan, *others: work(plan.architectures[kind], *others), state, some)
 
         kind, cohort = self.kind, whole.cohort
@@ -87,26 +88,26 @@ class MixedPlan(Plan):
     def parts(self) -> Iterator[tuple[str, Any]]:
         return ((path, part) for path, part in super().parts() if path == "net" or path.startswith(COMMON))
 
-    def each(self, state: State) -> list[tuple[Any, State]]:
+    def each(self, state: RunState) -> list[tuple[Any, RunState]]:
         return [(one, one.state_in(state)) for one in self.architectures if one.world.eligible]
 
-    def joined(self, whole: State, states: dict[int, State]) -> State:
+    def joined(self, whole: RunState, states: dict[int, RunState]) -> RunState:
         model, memory = whole.model.clone(), dict(whole.memory)
         for kind, state in states.items():
             model[self.architectures[kind].columns] = state.model
-            places = state.memory | {"kept": Memory({} if state.own is None else {"layers": state.own})}
+            places = state.memory | {"kept": PartState({} if state.own is None else {"layers": state.own})}
             memory |= {named_for(place, kind): value for place, value in places.items() if place not in CLOCKS}
         return replace(whole, model=model, memory=memory)
 
-    def figures(self, state: State) -> dict[str, float]:
+    def figures(self, state: RunState) -> dict[str, float]:
         return super().figures(state) | {named_for(name, one.kind): value for one, its in self.each(state)
                                          if len(one.panel) for name, value in one.figures(its).items()}
 
-    def _by_client(self, read: Callable[..., Any], state: State, ids: Tensor) -> Iterator[tuple[Architecture, Any]]:
+    def _by_client(self, read: Callable[..., Any], state: RunState, ids: Tensor) -> Iterator[tuple[Architecture, Any]]:
         plans = (self.architectures[kind] for kind in kinds_of(self.world.net, ids).tolist())
         return ((one, read(one, one.state_in(state), i[None])) for one, i in zip(plans, ids, strict=True))
 
-    def models(self, state: State, ids: Tensor, read: Callable[..., Tensor] = Plan.models) -> Tensor:
+    def models(self, state: RunState, ids: Tensor, read: Callable[..., Tensor] = Plan.models) -> Tensor:
         rows = state.model.repeat(len(ids), 1)
         for at, (one, weights) in enumerate(self._by_client(read, state, ids)):
             rows[at, one.columns] = weights[0]
@@ -114,18 +115,19 @@ class MixedPlan(Plan):
 
     start_models: Any = partialmethod(models, read=Plan.start_models)
 
-    def predictors(self, state: State, ids: Tensor) -> tuple[World, Tensor]:
+    def predictors(self, state: RunState, ids: Tensor) -> tuple[World, Tensor]:
         if not self.experiment.local.has_personal_modules:
             return super().predictors(state, ids)
         own = [reader.module(rows[0]) for _, (reader, rows) in self._by_client(Plan.predictors, state, ids)]
         return PersonalWorld(**vars(self.world.as_plain("own modules")), modules=own), torch.arange(len(ids))[:, None]
 
 
-def begin_each(plan: Any) -> State:
+def begin_each(plan: Any) -> RunState:
     world, schedule = plan.world, plan.experiment.schedule
     with plan.seeded("initial state", 0, 0, schedule):
         clocks = {"schedule": schedule.init(world), "network": transfers.initial_network_state(plan)}
-    return plan.joined(State(world.flattened(world.net), None, clocks), dict(enumerate(map(begin, plan.architectures))))
+    return plan.joined(RunState(world.flattened(world.net), None, clocks),
+                       dict(enumerate(map(begin, plan.architectures))))
 
 
 def mixed(plan: Plan, stored: bool) -> Plan:

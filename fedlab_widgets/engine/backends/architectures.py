@@ -15,7 +15,7 @@ from ...core.messages import SELECTION
 from ...core.net_kinds import named_for
 from ...core.round_state import Round
 from ...core.stages import Point
-from ...core.types import Combined
+from ...core.types import AggregationResult
 from ..client_side import ClientResults, train_chunk
 from ..execution.retries import irreversible
 from ..server_side import Aggregated, commit, server_seed
@@ -86,7 +86,7 @@ def _merge(round: Round, groups: list[Round]) -> None:
     updates = [group.aggregated.blocks["update"] for group in groups if group.aggregated is not None]
     if updates:
         update = torch.cat([round.state.model[:0], *updates])
-        round.aggregated = Aggregated(Combined(update), {"update": update})
+        round.aggregated = Aggregated(AggregationResult(update), {"update": update})
 
 
 def _merge_warnings(round: Round, group: Round) -> None:

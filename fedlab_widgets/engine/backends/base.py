@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...core.events import Event
 from ...core.round_state import Round, Work
-from ...core.types import Cohort, State, Stop, Tables
+from ...core.types import Cohort, RunState, Stop, Tables
 
 if TYPE_CHECKING:
     from ..client_side import ClientResults
@@ -37,7 +37,7 @@ class Backend(ABC):
         self._guard = guard
 
     @abstractmethod
-    def invite(self, state: State, cohort: Cohort, consult: Callable[[Round], None]) -> Round:
+    def invite(self, state: RunState, cohort: Cohort, consult: Callable[[Round], None]) -> Round:
         """Begin the round after `state` with those of `cohort` that reply, and call `consult` on it."""
 
     @contextmanager
@@ -64,18 +64,20 @@ class Backend(ABC):
         yield [round]
 
     @abstractmethod
-    def measure(self, state: State, test_each: bool) -> Tables:
+    def measure(self, state: RunState, test_each: bool) -> Tables:
         """Score the models of `state`. With `test_each`, personalised models are scored on the test set too."""
 
     def report(self, events: list[Event]) -> list[Event]:
         """A round's events, with what only the backend knows about it."""
         return events
 
-    def _new_round(self, state: State, cohort: Cohort) -> Round:
+    def _new_round(self, state: RunState, cohort: Cohort) -> Round:
         executor = self._executor
         on_clients = partial(_on_clients, self.plan, executor, self._stop)
         return Round(self.plan, state, cohort, on_clients, executor.chunk or 1, stop=self._stop, remote=executor.remote)
 
 
-def _on_clients(plan: Plan, executor: Executor, stop: Stop, work: Work, state: State, cohort: Cohort) -> Iterator[Any]:
+def _on_clients(
+    plan: Plan, executor: Executor, stop: Stop, work: Work, state: RunState, cohort: Cohort
+) -> Iterator[Any]:
     return executor.map(partial(work, executor.path(plan), state, stop), cohort)

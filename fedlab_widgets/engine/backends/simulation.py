@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from ...core.round_state import Round
-from ...core.types import Cohort, State, Tables
+from ...core.types import Cohort, RunState, Tables
 from ..client_side import ClientResults, train_chunk
 from ..metrics.evaluation import measure
 from .base import Backend
@@ -15,7 +15,7 @@ from .base import Backend
 class Simulation(Backend):
     """Clients whose samples are in the plan. The executor trains them in chunks."""
 
-    def invite(self, state: State, cohort: Cohort, consult: Callable[[Round], None]) -> Round:
+    def invite(self, state: RunState, cohort: Cohort, consult: Callable[[Round], None]) -> Round:
         round = self._new_round(state, cohort)
         with self._executor.shrinking(len(cohort)):
             consult(round)
@@ -25,7 +25,7 @@ class Simulation(Backend):
         work = partial(train_chunk, self._executor.path(self.plan), group.state, self._stop)
         return self._executor.map(work, group.cohort)
 
-    def measure(self, state: State, test_each: bool) -> Tables:
+    def measure(self, state: RunState, test_each: bool) -> Tables:
         if self.plan.experiment.task.has_noisy_counts:
             from ..site_counts import preview  # most runs need nothing of real sites
 

@@ -9,7 +9,7 @@ import torch
 
 from ...core.events import Event
 from ...core.round_state import Round
-from ...core.types import Cohort, State, Tables
+from ...core.types import Cohort, RunState, Tables
 from ..execution.executors import Absent, Remote
 from .base import Backend
 
@@ -25,7 +25,7 @@ class RealSites(Backend):
         assert self._executor.remote is not None
         return self._executor.remote
 
-    def invite(self, state: State, cohort: Cohort, consult: Callable[[Round], None]) -> Round:
+    def invite(self, state: RunState, cohort: Cohort, consult: Callable[[Round], None]) -> Round:
         while True:
             round = self._new_round(state, cohort)
             try:
@@ -40,7 +40,7 @@ class RealSites(Backend):
     def train(self, group: Round) -> Iterator[ClientResults]:
         return self._remote.updates(group)
 
-    def measure(self, state: State, test_each: bool) -> Tables:
+    def measure(self, state: RunState, test_each: bool) -> Tables:
         return self._remote.measure(self.plan, state, self._stop)
 
     def report(self, events: list[Event]) -> list[Event]:

@@ -17,7 +17,7 @@ from . import wire
 def miscounted_bytes(round: Round, payload: Payload) -> Iterator[Warned]:
     """A warning if the arrays of a chunk's uploads have another size than the codec's `wire` states."""
     plan, codec = round.plan, round.plan.experiment.encode
-    has_own_format = codec.sums or not codec.certain or user_defines(codec, "payload", "pack", "price")
+    has_own_format = codec.sums or not codec.certain or user_defines(codec, "payload", "pack")
     if has_own_format or not user_defines(codec, "wire", "encode") or wire.native(plan.space):
         return
     arrays = payload.tensors.values()

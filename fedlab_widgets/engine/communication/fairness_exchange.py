@@ -10,7 +10,7 @@ from torch import Tensor
 from ...core.accounting.budget import Timing
 from ...core.events import Warned
 from ...core.round_state import Question, Round
-from ...core.types import Cohort, Memory, Reply, payload_bytes
+from ...core.types import Cohort, PartState, ServerReply, payload_bytes
 from ...core.world import World
 from ...parts.fairness.base import PARTIAL, VARIANT, Fairness, message_kinds
 from ...parts.fairness.releases import Release, release_for
@@ -19,14 +19,14 @@ from ...parts.private_release import all_clients, released, reply_to_total
 STORED = "server statistic"   # the state that holds the answers of a statistic which is released once
 
 
-def initial_state(world: World) -> Memory:
+def initial_state(world: World) -> PartState:
     """The state of all fairness parts before the first round."""
-    memory = Memory()
+    memory = PartState()
     for i, part in enumerate(world.fairness):
         own = part.init(world)
         if (release := release_for(part, world)) and release.demand.timing is Timing.FIRST:
             rows = len(world.eligible) if release.per_client else 1
-            own |= Memory(shared={STORED: torch.zeros(rows, part.asks(world), dtype=world.dtype)})
+            own |= PartState(shared={STORED: torch.zeros(rows, part.asks(world), dtype=world.dtype)})
         memory |= own.prefixed(str(i))
     return memory
 
@@ -34,7 +34,7 @@ def initial_state(world: World) -> Memory:
 def query_fairness(round: Round) -> None:
     """Clients answer all fairness parts; the replies tell each client something and change its weight.
 
-    Each part finds its `Reply` and the answers in its scratch space. Attackers do not alter these messages.
+    Each part finds its `ServerReply` and the answers in its scratch space. Attackers do not alter these messages.
     """
     plan, world, cohort = round.plan, round.plan.world, round.cohort
     asking = {str(i): f for i, f in enumerate(plan.experiment.fairness) if f.asks(world)}
@@ -87,7 +87,7 @@ def _released_answers(round: Round, i: str, release: Release) -> Tensor | None:
     if release.demand.timing is Timing.FIRST and cohort.round == 1:
         everyone = all_clients(plan, round.state)
         answers = _released(round, release, everyone)
-        round.update("fairness", Memory(shared={name: answers.cpu()}))
+        round.update("fairness", PartState(shared={name: answers.cpu()}))
     if not len(cohort) and release.unit != "client":
         return None
     if release.demand.timing is Timing.EACH:
@@ -107,7 +107,7 @@ def _released(round: Round, release: Release, cohort: Cohort) -> Tensor:
     return released(release, round.plan, cohort, ask, round.transfers)
 
 
-def _reply(round: Round, i: str, part: Fairness, answers: Tensor) -> Reply:
+def _reply(round: Round, i: str, part: Fairness, answers: Tensor) -> ServerReply:
     plan, cohort, memory = round.plan, round.cohort, round.state.memory["fairness"].under(i)
     with plan.seeded("reply", cohort.round, int(i), part):
         if (release := release_for(part, plan.world)) and not release.per_client:

@@ -13,19 +13,20 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from ...core.layout import Columns
+from ...core.layout import Coordinates
 from ...core.payload_bytes import bits, native_price
-from ...core.types import Block, Kind, Memory, Payload, Space
+from ...core.types import Block, Kind, PartState, Payload, UpdateLayout
 from ...core.user_code.user_objects import user_defines
 from ...parts.encode.base import Encode, encoded_bytes
 
 NATIVE = frozenset({Kind.BITS, Kind.RANKS})
 
 
-def cut(space: Space, columns: Columns | None) -> Space:
+def cut(space: UpdateLayout, columns: Coordinates | None) -> UpdateLayout:
     """The blocks of a row of which only these columns travel; tensors are named where they lie in them whole.
 
-    >>> cut(Space((Block("update", 6, shapes=((2, 2), (2,))), Block("more", 1))), Columns(((4, 7),), 7)).blocks[0]
+    >>> layout = UpdateLayout((Block("update", 6, shapes=((2, 2), (2,))), Block("more", 1)))
+    >>> cut(layout, Coordinates(((4, 7),), 7)).blocks[0]
     Block(name='update', width=2, kind=<Kind.VALUES: 'values'>, shapes=((2,),), weighted=False)
     """
     if columns is None:
@@ -40,26 +41,26 @@ def cut(space: Space, columns: Columns | None) -> Space:
         if width:
             found.append(replace(block, width=width, shapes=tuple(block.shapes[i] for i in whole) if known else ()))
         at += block.width
-    return Space(tuple(found))
+    return UpdateLayout(tuple(found))
 
 
-def coded(space: Space) -> Space:
+def coded(space: UpdateLayout) -> UpdateLayout:
     """The blocks that the codec is given."""
-    return Space(tuple(b for b in space.blocks if b.kind not in NATIVE and (b.width or not space.width)))
+    return UpdateLayout(tuple(b for b in space.blocks if b.kind not in NATIVE and (b.width or not space.width)))
 
 
-def native(space: Space) -> tuple[Block, ...]:
+def native(space: UpdateLayout) -> tuple[Block, ...]:
     return tuple(b for b in space.blocks if b.kind in NATIVE)
 
 
-def price(encode: Encode, space: Space, dtype: torch.dtype) -> int:
+def price(encode: Encode, space: UpdateLayout, dtype: torch.dtype) -> int:
     """Bytes that one client sends a round; exact."""
     values = coded(space)
     return (encoded_bytes(encode, values, dtype) if values.width else 0) + sum(map(native_price, native(space)))
 
 
-def encoded(encode: Encode, rows: Tensor, space: Space, keys: Tensor, mine: Memory,
-            columns: Columns | None = None) -> tuple[Payload, Memory]:
+def encoded(encode: Encode, rows: Tensor, space: UpdateLayout, keys: Tensor, mine: PartState,
+            columns: Coordinates | None = None) -> tuple[Payload, PartState]:
     """rows [C, D] as they go out, of which only some columns may travel, and what the clients' codec remembers."""
     if columns is not None:   # what a codec remembers of each column is cut alike, and put back
         wide = {name: own for name, own in mine.own.items() if own.shape[1:] == (space.width,)}
@@ -83,8 +84,8 @@ def encoded(encode: Encode, rows: Tensor, space: Space, keys: Tensor, mine: Memo
                    payload.bytes + sum(map(native_price, plain))), mine
 
 
-def decoded(encode: Encode, tensors: dict[str, Tensor], space: Space, dtype: torch.dtype,
-            columns: Columns | None = None) -> Tensor:
+def decoded(encode: Encode, tensors: dict[str, Tensor], space: UpdateLayout, dtype: torch.dtype,
+            columns: Coordinates | None = None) -> Tensor:
     """What was on the wire -> rows [C, D], with zeros where nothing travelled."""
     if columns is not None:
         return columns.put(decoded(encode, tensors, cut(space, columns), dtype))
@@ -102,7 +103,7 @@ def decoded(encode: Encode, tensors: dict[str, Tensor], space: Space, dtype: tor
     return torch.cat([pieces[b.name] for b in space.blocks], dim=1)
 
 
-def packed(encode: Encode, payload: Payload, space: Space, i: int) -> bytes:
+def packed(encode: Encode, payload: Payload, space: UpdateLayout, i: int) -> bytes:
     """The bytes of client number i of a payload: the codec's, then each native block, bit by bit."""
     plain = native(space)
     if not space.width:
@@ -113,7 +114,7 @@ def packed(encode: Encode, payload: Payload, space: Space, i: int) -> bytes:
                      *(_stream(b, payload.tensors[_key(b.name)][i].cpu().numpy()) for b in plain)])
 
 
-def unpacked(encode: Encode, messages: list[bytes], space: Space, dtype: torch.dtype) -> Payload:
+def unpacked(encode: Encode, messages: list[bytes], space: UpdateLayout, dtype: torch.dtype) -> Payload:
     """The inverse of `packed` for C clients. Raises ValueError when a length is wrong."""
     plain = native(space)
     if not plain:

@@ -3,7 +3,6 @@ the experiment: what a run is does not depend on where it happens."""
 
 from __future__ import annotations
 
-import warnings
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
@@ -20,7 +19,7 @@ from ...core.errors import BadInput
 from ...core.machine import processors, short_of_memory
 from ...core.random.rng import generators_borrowed
 from ...core.threads import idle_cores, stay_on_one_thread
-from ...core.types import Cohort, State, Stop, Tables, chunks_of
+from ...core.types import Cohort, RunState, Stop, Tables, chunks_of
 from ...core.world import World
 from ..workers.crew import Crew
 from .chunk_size import default_chunk
@@ -64,7 +63,7 @@ class Remote(Protocol):
     def reported(self, events: list[Event]) -> list[Event]:
         """A round's events, with who was absent and the time spent waiting, during its evaluation too."""
 
-    def measure(self, plan: Plan, state: State, stop: Stop) -> Tables:
+    def measure(self, plan: Plan, state: RunState, stop: Stop) -> Tables:
         """As `evaluation.measure`, from the counts that the clients report."""
 
     def connections(self, names: Sequence[str]) -> tuple[Connection, ...]:
@@ -77,7 +76,6 @@ class Executor(ABC):
     chunk: int | None   # clients side by side
     plain = False       # whether it asks for plain PyTorch even where a faster path is verified
     is_cluster = False  # whether it is a Ray cluster, which can also train whole runs
-    trial = None        # deprecated
     crew: Crew | None = None   # the worker processes of the run that it is settled for
     remote: Remote | None = None   # real sites, which replace `map`
 
@@ -96,11 +94,6 @@ class Executor(ABC):
     @abstractmethod
     def describe(self) -> dict:
         """The settings to record: {"executor": name, "path": name, …}."""
-
-    def steady(self) -> Executor:
-        """Deprecated: returns the executor itself."""
-        warnings.warn("Executor.steady() is deprecated and has no effect", DeprecationWarning, stacklevel=2)
-        return self
 
     def smaller(self) -> Executor | None:
         """Return this executor with a smaller chunk size to save memory, or None if it cannot be reduced."""
@@ -149,7 +142,6 @@ class Stacked(Executor):
         way: "fused" for explicit forward and backward passes (linear layers or a small `CharTransformer`), or "vmap"
             for any model that `torch.vmap` can batch. By default, the first that supports the model.
         workers: Number of chunks trained at once, as in `OneByOne`. Defaults to one per core. Does not affect results.
-        trial: Deprecated and ignored.
 
     Raises:
         BadInput: If `chunk` or `workers` is below 1, or `way` does not support the model.
@@ -162,12 +154,9 @@ class Stacked(Executor):
     chunk: int | None = None
     way: str | None = None
     workers: int | None = None
-    trial: Any = field(default=None, compare=False, repr=False)
     crew: Crew | None = field(default=None, compare=False, repr=False, kw_only=True)
 
     def __post_init__(self):
-        if self.trial is not None:
-            warnings.warn("Stacked(trial=...) is deprecated and has no effect", DeprecationWarning, stacklevel=3)
         for name in ("chunk", "workers"):
             value = getattr(self, name)
             if value is not None and (not isinstance(value, int) or value < 1):

@@ -15,7 +15,7 @@ from ...core.errors import BadInput
 from ...core.layout import Layout
 from ...core.machine import free
 from ...core.text import size
-from ...core.types import State
+from ...core.types import RunState
 from ...core.world import World
 from ...parts.net.base import Net
 from ...readers.text.token_source import token_source, tokens_at_once
@@ -34,7 +34,7 @@ def for_weights(net: Net, layout: Layout, dtype: torch.dtype, device: torch.devi
     """Raises BadInput where not even one client could train the net."""
     need, there = COPIES * layout.total * dtype.itemsize, free(device)
     if need > there:
-        raise BadInput(f"net = {net.name} does not fit: training {layout.real.width:,} parameters takes at least "
+        raise BadInput(f"net = {net._title} does not fit: training {layout.real.width:,} parameters takes at least "
                        f"{size(need)}, but only {size(there)} of memory is free on {device}; choose a smaller model, "
                        "or freeze it and train adapters with net=lora")
 
@@ -56,8 +56,8 @@ def for_run(plan: Plan, executor: Executor) -> None:
 def touched(e: Experiment, clients: int) -> tuple[float, int]:
     """How many clients take part at least once: expected, and at most.
 
-    >>> from fedlab_widgets import Experiment, Fixed, Lockstep
-    >>> touched(Experiment(rounds=2, schedule=Lockstep(sampler=Fixed(m=5))), 10)   # 10 (1 - 0.5 ** 2), 2 x 5
+    >>> from fedlab_widgets import Experiment, Synchronous, UniformSampler
+    >>> touched(Experiment(rounds=2, schedule=Synchronous(sampler=UniformSampler(m=5))), 10)  # 10 (1 - 0.5 ** 2), 2 x 5
     (7.5, 10)
     """
     known = e.participation(clients)
@@ -66,7 +66,7 @@ def touched(e: Experiment, clients: int) -> tuple[float, int]:
     return eligible * (1 - (1 - known.rate) ** e.rounds), min(eligible, most)
 
 
-def tables_of(state: State) -> list[client_table.Table]:
+def tables_of(state: RunState) -> list[client_table.ClientTable]:
     """All rows that clients remember between rounds."""
     own = [t for memory in state.memory.values() for t in memory.own.values()]
     return [*own, state.own] if state.own is not None else own

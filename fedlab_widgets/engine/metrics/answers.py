@@ -15,7 +15,7 @@ from torch import Tensor
 
 from ...core.data.targets import class_scores
 from ...core.events import Answered
-from ...core.types import Cohort, State
+from ...core.types import Cohort, RunState
 from ...core.world import World
 
 if TYPE_CHECKING:
@@ -58,7 +58,7 @@ def client_answers(plan: Plan, cohort: Cohort, models: Tensor) -> dict[int, str]
     return {i: picture(plan.world, model) for i, model in zip(cohort.ids.tolist(), models, strict=True) if i in drawn}
 
 
-def answered(plan: Plan, state: State, results: Sequence[ClientResults]) -> Iterator[Answered]:
+def answered(plan: Plan, state: RunState, results: Sequence[ClientResults]) -> Iterator[Answered]:
     """The event of a round that is read, for tasks in the plane."""
     world = plan.world
     if world.data.window is not None and not plan.experiment.net.makes and plan.read_after(state.round):

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from ...core.events import Event
 from ...core.threads import stay_on_one_thread
-from ...core.types import State, Tables
+from ...core.types import RunState, Tables
 from ...core.user_code.user_errors import located
 from ...core.user_code.user_objects import user_defines
 from .evaluation import slow_readings
@@ -40,7 +40,7 @@ class BackgroundMetrics(ThreadPoolExecutor):
             event = slow_readings(experiment, tables, number)
         self.pending = self.submit(lambda: event)
 
-    def finish(self, state: State | None) -> Iterator[tuple[Event, State | None]]:
+    def finish(self, state: RunState | None) -> Iterator[tuple[Event, RunState | None]]:
         """Wait for the pending event, if there is one, and yield it with `state`."""
         pending = self.pending
         self.pending = None

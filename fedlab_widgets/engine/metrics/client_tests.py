@@ -10,7 +10,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from ...core.types import State
+from ...core.types import RunState
 from ...core.user_code.user_objects import implements
 from ...core.world import World
 from ..plan import Plan
@@ -26,7 +26,7 @@ def client_of_test_samples(plan: Plan) -> Tensor | None:
 
 
 @torch.no_grad()
-def client_tests(plan: Plan, state: State, map_blocks: MapBlocks | None = None) -> dict[str, list[Any]] | None:
+def client_tests(plan: Plan, state: RunState, map_blocks: MapBlocks | None = None) -> dict[str, list[Any]] | None:
     """The columns that `Run.clients` gains: each evaluation client's number of test samples, and its primary metric."""
     if (owner := client_of_test_samples(plan)) is None:
         return None
@@ -46,7 +46,7 @@ def result_columns(world: World, counts: list[int], values: list[float]) -> dict
     return {"test_samples": counts, f"test_{metric}": values}
 
 
-def _scores(plan: Plan, state: State, owner: Tensor, map_blocks: MapBlocks | None) -> list[float]:
+def _scores(plan: Plan, state: RunState, owner: Tensor, map_blocks: MapBlocks | None) -> list[float]:
     """The primary metric of each evaluation client, with its own model and thresholds if it has any."""
     metric = recorded_metrics(plan.world)[0]
     offsets = plan.logit_offsets(state)

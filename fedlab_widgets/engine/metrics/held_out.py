@@ -16,12 +16,12 @@ from ...core.data.thresholds import with_thresholds
 from ...core.evaluation.blocks import Batch
 from ...core.sample_results import MAX_SAMPLES, pack_columns
 from ...core.spec.secrecy import chosen_secrecy
-from ...core.types import State
+from ...core.types import RunState
 from ...core.user_code.user_objects import implements
 from ...core.world import World
 from ...parts.partition.changing import in_round
 from ..plan import Plan
-from .evaluation import predict_alike, scored_clients
+from .evaluation import predict_alike
 from .scoring import Samples, Series, batches_of, in_threads, recorded_metrics
 
 OUTPUTS = Metric("outputs", higher_is_better=True)  # it has no running totals, so batches keep their outputs and order
@@ -30,7 +30,7 @@ MAX_SCORED_ALONE = 2_000  # samples whose metric is computed one by one
 
 
 def held_out_batches(
-    plan: Plan, state: State, on: str, included: Tensor, alike: bool, metrics: Sequence[Metric] = ()
+    plan: Plan, state: RunState, on: str, included: Tensor, alike: bool, metrics: Sequence[Metric] = ()
 ) -> Iterator[tuple[int, Batch]]:
     """The outputs for the `included` clients [K], each batch with its client's position among all K.
 
@@ -57,7 +57,7 @@ def held_out_batches(
 
 
 @torch.no_grad()
-def sample_results(plan: Plan, state: State) -> dict[str, Any] | None:
+def sample_results(plan: Plan, state: RunState) -> dict[str, Any] | None:
     """The field `Stopped.samples` for the models of `state`; None if the run may not or cannot record it.
 
     Clients with their own models each predict the whole test set, so only their validation samples are recorded.
@@ -69,7 +69,7 @@ def sample_results(plan: Plan, state: State) -> dict[str, Any] | None:
         return None
     offsets = plan.logit_offsets(state)
     alike = predict_alike(plan, offsets)
-    included = scored_clients(plan, state)
+    included = plan.scored_clients
     sets = {"validation": Samples.held_out(world, plan.panel, included)}
     if alike:
         sets["test"] = Samples.test_set(world)

@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING
 import torch
 from torch import Tensor
 
-from ...core.layout import Columns
+from ...core.layout import Coordinates
 from ...core.notes import Note
 from ...core.round_state import Round
 from ...core.spec.problem import PrivacyProblem, Problem
 from ...core.stages import Point
-from ...core.types import Memory, State, Table, payload_bytes
+from ...core.types import ClientTable, PartState, RunState, payload_bytes
 from ...core.user_code.user_objects import runs_user_code
 from ...core.world import World
 from .fixed_statistics import pretrained_norms
@@ -29,13 +29,13 @@ if TYPE_CHECKING:
     from ..plan import Plan
 
 
-def initial(plan: Plan, model: Tensor) -> Memory:
+def initial(plan: Plan, model: Tensor) -> PartState:
     """The table of buffers that stay with clients, from the initial model [P]."""
     local = plan.local_buffers
-    return Memory({"local": Table(plan.world.clients, local.take(model))} if local.width else {})
+    return PartState({"local": ClientTable(plan.world.clients, local.take(model))} if local.width else {})
 
 
-def start_models(plan: Plan, state: State, ids: Tensor) -> Tensor:
+def start_models(plan: Plan, state: RunState, ids: Tensor) -> Tensor:
     """The flat models [C, P] that clients `ids` start from, with their buffers."""
     models = plan.experiment.distribute.start(plan.world, state, ids)
     if plan.shared_buffers.width:
@@ -54,7 +54,7 @@ def after_training(round: Round, end: Tensor) -> Tensor | None:
     """On clients with the trained models [C, P]: keep the local buffers, and return all buffers [C, Q]."""
     plan, layout = round.plan, round.plan.world.layout
     if plan.local_buffers.width:
-        round.update("buffers", Memory({"local": plan.local_buffers.take(end).clone()}))
+        round.update("buffers", PartState({"local": plan.local_buffers.take(end).clone()}))
     return layout.buffer_columns(("*",)).take(end).clone() if layout.buffers else None
 
 
@@ -74,7 +74,7 @@ def averaged(round: Round, model: Tensor) -> Tensor:
     return plan.local_buffers.put(plan.local_buffers.take(state.model), into=model)
 
 
-def columns(e: Experiment, world: World, shared: bool) -> Columns:
+def columns(e: Experiment, world: World, shared: bool) -> Coordinates:
     """The buffers that are sent, or those that stay local."""
     local = ("*",) if e.distribute.keeps_models else e.distribute.kept(world.layout)
     return world.layout.buffer_columns(local, outside=shared)
@@ -86,21 +86,21 @@ def incompatibilities(plan: Plan) -> Iterator[str]:
     # All copies of the model share their frozen parameters, so a write would reach the global model without noise.
     if e.local.protected_unit and runs_user_code(e.net) and (name := written_frozen_weight(world)):
         yield PrivacyProblem(f"the model's forward pass writes to the frozen parameter {name}, which the privacy "
-                             f"guarantee of local = {e.local.name} does not cover",
+                             f"guarantee of local = {e.local._title} does not cover",
                              "leave it unchanged in forward; for an embedding, remove max_norm and scale its rows once "
                              "with weight.renorm_(2, 0, max_norm)", "local")
         return
     if not world.layout.buffers:
         return
-    model = f"net = {getattr(e.net, 'title', e.net.name)} has running statistics ({world.layout.buffer_names[0]})"
+    model = f"net = {getattr(e.net, 'title', e.net._title)} has running statistics ({world.layout.buffer_names[0]})"
     fix = "replace its untrained BatchNorm layers with GroupNorm, as fl.replace_batch_norm(model) does"
     if pretrained := pretrained_norms(world):   # GroupNorm would discard what the weights rely on
         fix = "freeze the pretrained BatchNorm layers with .requires_grad_(False).eval()"
     if e.local.protected_unit:
-        yield Problem(f"{model}, which the privacy guarantee of local = {e.local.name} does not cover", fix,
+        yield Problem(f"{model}, which the privacy guarantee of local = {e.local._title} does not cover", fix,
                       "local")
     elif not e.local.updates_buffers:
-        yield Problem(f"{model}, which local = {e.local.name} does not update",
+        yield Problem(f"{model}, which local = {e.local._title} does not update",
                       fix if pretrained else f"{fix}, or freeze these layers in eval mode", "local")
     elif plan.shared_buffers.width and (protection := _protection(plan)):
         yield Problem(f"{model}, which would reach the server unprotected by {protection}",
@@ -117,4 +117,6 @@ def notices(plan: Plan) -> Iterator[str]:
 
 def _protection(plan: Plan) -> str:
     e = plan.experiment
-    return f"privatise = {e.privatise.name}" if e.privatise else f"encode = {e.encode.name}" if e.encode.sums else ""
+    if e.privatise:
+        return f"privatise = {e.privatise._title}"
+    return f"encode = {e.encode._title}" if e.encode.sums else ""

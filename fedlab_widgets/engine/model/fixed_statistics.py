@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from torch import nn
 
-from ...compat.revisions import Change
 from ...core.layout import Layout
 from ...core.notes import Note
 from ...core.spec.part import parts_in
@@ -66,7 +65,7 @@ def with_fixed_statistics(e: Experiment, world: World) -> World:
 
 
 def _layers_to_fix(e: Experiment, world: World) -> list[str]:
-    if not (world.layout.buffers and world.has(Change.FROZEN_BACKBONES)):
+    if not world.layout.buffers or world.trains_all_statistics:
         return []
     has_adapter = any(isinstance(part, Net) and part.tuned_base for part in parts_in(e))
     if not (has_adapter or e.is_private):

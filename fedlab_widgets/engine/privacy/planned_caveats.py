@@ -20,6 +20,7 @@ from ...core.spec.problem import Problem
 from ...core.text import listed
 from ...experiments.supplied import is_supplied
 from ...parts.net.base import Net
+from ...parts.task.base import Task
 from ...parts.task.preprocessing import data_dependent_steps, statistics_fix
 from ..build_world import cpu_world, split_task, trained_task, trains_privately
 from .file_protection import file_caveat
@@ -30,15 +31,20 @@ if TYPE_CHECKING:
 FRESH = "start from a model that has not seen them"
 
 
-def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
-    """All of them. The built-in datasets are published, and so are their statistics."""
+def planned_caveats(e: Experiment, trained: Task | None = None) -> Iterator[Caveat]:
+    """All of them. The built-in datasets are published, and so are their statistics.
+
+    Args:
+        e: The experiment.
+        trained: The task that its run trained on, if not today's `trained_task`.
+    """
     if not trains_privately(e):
         return
     yield from unit_caveats(e)
     if unprotected := file_caveat(e):  # it names the statistics too
         yield unprotected
     elif is_supplied(e.task):
-        yield from _statistics(e, revision)
+        yield from _statistics(e, trained)
     if is_supplied(e.task):
         yield from _other_preprocessing(e)
     for net in (part for part in parts_in(e) if isinstance(part, Net) and part._fitted_to_clients):
@@ -73,13 +79,13 @@ def ranked_split(sites: Sequence[str]) -> Caveat:
     return Caveat(RANKED_SPLIT, Problem(finding, "to avoid this, create a new study"))
 
 
-def _statistics(e: Experiment, revision: int) -> Iterator[Caveat]:
+def _statistics(e: Experiment, trained: Task | None) -> Iterator[Caveat]:
     steps = dict(data_dependent_steps(e.task))
     if "feature statistics" in steps and e.local.protected_unit != "label" and not e.net.undoes_feature_scaling:
         fix = statistics_fix(e.task, "feature statistics")
         yield _public(f"the feature statistics ({steps['feature statistics']})", fix)
     if "target statistics" in steps and not e.net.own_task:
-        source = "training" if trained_task(e, revision) == split_task(e) else "test"
+        source = "training" if (trained or trained_task(e)) == split_task(e) else "test"
         yield _public(f"the target statistics of the {source} set", statistics_fix(e.task, "target statistics"))
 
 

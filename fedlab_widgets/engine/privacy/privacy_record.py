@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor
 
-from ...compat.revisions import REVISION, Change, revision_of
+from ...core.accounting.sample_account import SampleAccount
 from ...core.data.client_data import Data
 from ...core.events import Branched, Event, RoundEnded, Started, Warned
 from ...core.messages import UPDATE
@@ -19,6 +19,7 @@ from ...core.spec.part import Part, parts_in
 from ...core.spec.secrecy import can_keep_secret
 from ...core.user_code.outside_state import ADVICE
 from ...core.user_code.user_objects import implements
+from ...core.version import REVISION, revision_of
 from ...experiments.supplied import is_supplied
 from ...parts.fairness.releases import demands_of, ledger_of, releases_of
 from ...parts.local.unshared import can_omit_noise, stays_with_clients
@@ -26,8 +27,8 @@ from ...parts.partition.natural import Natural
 from ...parts.schedule.planned_rounds import planned_rounds
 from ..build_world import cpu_world, rows_of
 from .coverage import TRAINING, with_coverage
-from .file_protection import file_caveat, file_problems, has_file
-from .planned_caveats import planned_caveats, unit_caveats
+from .file_protection import file_problems, has_file
+from .planned_caveats import planned_caveats
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
@@ -53,12 +54,20 @@ class PrivacyRecord:
         has_secret_noise: Whether all mechanisms draw secret noise. For a run, its record says so.
     """
 
+    def __new__(cls, experiment: Experiment, events: Sequence[Event] = ()) -> PrivacyRecord:
+        """A run of an earlier revision is accounted for as it was trained, whoever asks."""
+        if _revision(events) >= REVISION:
+            return super().__new__(cls)
+        from ...stored.earlier_privacy import EarlierPrivacyRecord
+
+        return super().__new__(EarlierPrivacyRecord)
+
     def __init__(self, experiment: Experiment, events: Sequence[Event] = ()):
         self.experiment, self.events = experiment, events
         self.start = next((event for event in events if isinstance(event, Started)), None)
         self.ended = {event.round: event for event in events if isinstance(event, RoundEnded)}
         self.rounds = max(self.ended, default=0) if self.start else experiment.rounds
-        self.revision = revision_of(self.start.settings) if self.start else REVISION
+        self.revision = _revision(events)
         self.demands = demands_of(releases_of(experiment))
         self.has_secret_noise = "secret_noise" in self.start.settings if self.start else experiment._has_secret_noise
 
@@ -109,7 +118,16 @@ class PrivacyRecord:
             return None
         if self.has_secret_noise and e.privatise is not None:   # its clients are sampled secretly
             return None
-        return planned_rounds(e, torch.tensor([*self.training_sizes().values()]), self.revision)
+        return planned_rounds(e, torch.tensor([*self.training_sizes().values()]))
+
+    def sample_account(self, private: Any, sizes: Tensor) -> SampleAccount:
+        """The account of DP-SGD's optimiser `private`, for clients of these sizes [N]."""
+        return private.account(sizes, self.experiment.rounds, self.demands, self.planned_rounds)
+
+    @property
+    def masks_statistics(self) -> bool:
+        """Whether secure aggregation also hides the statistics of fairness parts."""
+        return True
 
     @cached_property
     def ledger(self) -> Any:
@@ -134,10 +152,10 @@ class PrivacyRecord:
 
     def adds_no_noise(self, slot: str) -> bool:
         """Whether the mechanism in the slot "privatise" or "local" has nothing to add its noise to."""
-        if self._sends_update:
-            return False
-        e = self.experiment
-        return slot == "privatise" or stays_with_clients(e, self.revision) and can_omit_noise(e.local, self.revision)
+        return not self._sends_update and (slot == "privatise" or self._omits_noise())
+
+    def _omits_noise(self) -> bool:
+        return stays_with_clients(self.experiment) and can_omit_noise(self.experiment.local)
 
     @cached_property
     def _sends_update(self) -> bool:
@@ -152,18 +170,17 @@ class PrivacyRecord:
     @cached_property
     def caveats(self) -> tuple[Caveat, ...]:
         """The recorded caveats. Those of a planned run, or of an earlier version's, are derived."""
-        recorded = self.start and Change.RECORDED_CAVEATS.applies_to(self.revision)
-        found = [] if recorded else [*planned_caveats(self.experiment, self.revision)]
-        if recorded and is_supplied(self.experiment.task) and not Change.UNIT_CAVEATS.applies_to(self.revision):
-            found += unit_caveats(self.experiment)
-        if recorded and not Change.FILE_CAVEAT.applies_to(self.revision):
-            found += filter(None, [file_caveat(self.experiment)])
+        found = [*self._unrecorded_caveats()]
         for event in self.events:
             if isinstance(event, Warned) and (event.caveat or ADVICE in event.text):
                 found.append(Caveat(event.caveat or SIDE_CHANNEL, event.problem))
             elif isinstance(event, Branched) and event.changes:
                 found.append(BRANCH)
         return tuple(caveat for caveat in dict.fromkeys(found) if caveat.kind != WITHOUT_NOISE)   # see `with_coverage`
+
+    def _unrecorded_caveats(self) -> Iterator[Caveat]:
+        if self.start is None:
+            yield from planned_caveats(self.experiment)
 
     def guarantees(self) -> tuple[Guarantee, ...]:
         """The guarantees of all parts, with what they cover and their caveats."""
@@ -199,6 +216,10 @@ class PrivacyRecord:
             return self.experiment.privatise.covers
         guarantee = self.of_training()
         return f"what a client's updates reveal about any one {guarantee.unit}" if guarantee else ""
+
+
+def _revision(events: Sequence[Event]) -> int:
+    return next((revision_of(event.settings) for event in events if isinstance(event, Started)), REVISION)
 
 
 def _update_bytes(event: RoundEnded) -> int:

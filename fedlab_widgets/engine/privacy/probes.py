@@ -10,7 +10,7 @@ from torch import Tensor
 
 from ...core.round_state import RoundContext
 from ...core.stages import Upload
-from ...core.types import Memory, Seen, never
+from ...core.types import PartState, Seen, never
 from ...parts.probe.base import sends_updates
 from ..client_side import train_chunk
 from ..communication import wire
@@ -25,20 +25,20 @@ def probe(uploads: Iterator[Upload], ctx: RoundContext) -> Iterator[Upload]:
             seen.append(upload.updates[:room].clone())
         yield upload
     with plan.seeded("probe", ctx.round, 0, *e.probe):
-        ctx.state.replace(_stage_state(ctx) | (_learned(ctx, torch.cat(seen)) if seen else Memory()))
+        ctx.state.replace(_stage_state(ctx) | (_learned(ctx, torch.cat(seen)) if seen else PartState()))
 
 
-def _stage_state(ctx: RoundContext) -> Memory:
+def _stage_state(ctx: RoundContext) -> PartState:
     """The state that the probes' own stages created. Unlike what probes have learned, it outlasts the round."""
     memory, stages = ctx.state.memory, (stage for some in ctx.plan.pipeline.stages.values() for stage in some)
     names = [stage.prefix + name for stage in stages if stage.place == "probe" and stage.init
              for name in stage.init(ctx.plan).shared]
-    return Memory(memory.own, {name: memory.shared[name] for name in names})
+    return PartState(memory.own, {name: memory.shared[name] for name in names})
 
 
-def _learned(ctx: RoundContext, updates: Tensor) -> Memory:
+def _learned(ctx: RoundContext, updates: Tensor) -> PartState:
     plan, e, world, before = ctx.plan, ctx.plan.experiment, ctx.world, ctx.run_state
-    cohort, known = ctx.cohort[:len(updates)], Memory()
+    cohort, known = ctx.cohort[:len(updates)], PartState()
 
     def as_weights(updates: Tensor) -> Tensor:
         return world.sent.put(updates[:, :plan.space.blocks[0].width])

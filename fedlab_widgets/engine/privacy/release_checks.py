@@ -49,10 +49,10 @@ def release_problems(plan: Plan) -> Iterator[Problem]:
     """Why a declared statistic cannot be released."""
     world = plan.world
     for release in (release for release in world.releases if release.unit):
-        part, statistic, who = release.part, release.statistic, f"fairness = {release.part.name}"
+        part, statistic, who = release.part, release.statistic, f"fairness = {release.part._title}"
         if release.unit == "sample" and implements(part, "rows") and world.data.kind != "classification":
             yield Problem(f"{who} weights samples, which DP-SGD can bound only by group and class, and task = "
-                          f"{world.task.name} has no classes", "remove one of them", "fairness local")
+                          f"{world.task._title} has no classes", "remove one of them", "fairness local")
         capped = getattr(plan.participation.sampling, "cap", None)
         if capped and release.unit == "client" and release.demand.timing is Timing.EACH:
             yield Problem(f"{who} makes clients send a second message in every round, which the accountant of a capped "
@@ -86,7 +86,7 @@ def release_warnings(plan: Plan) -> Iterator[Problem]:
             counted *= 1 if release.per_client else math.sqrt(_reporting(release, plan))
         noise = deviation(release, plan) / release.statistic.bound / max(counted, 1e-9)
         if noise > NOISY:
-            yield Problem(f"the privacy budget is small for fairness = {release.part.name}: the noise on each of its "
+            yield Problem(f"the privacy budget is small for fairness = {release.part._title}: the noise on each of its "
                           f"statistics is {noise:.0%} of their total, so it may have little effect",
                           f"use a larger epsilon, or {more}", ("fairness", slot))
 
@@ -98,5 +98,5 @@ def _about_hidden_groups(release: Release, plan: Plan, hidden: list[str]) -> Ite
     result = "may leave them as they are" if compares_others else "may spend its budget without acting"
     can_share = plan.world.noise_shares == 1 < plan.world.clients and not release.per_client
     fix = "share the noise with local.shared_by, " * can_share + "use a larger epsilon, or merge small groups"
-    yield Problem(f"the privacy noise is likely to hide the counts of {names}, so fairness = {release.part.name} "
+    yield Problem(f"the privacy noise is likely to hide the counts of {names}, so fairness = {release.part._title} "
                   f"{result}", fix, ("fairness", "local"))

@@ -32,7 +32,7 @@ WATCHED = 256    # ... and the number of others that must not change with them
 def isolation_problems(e: Experiment) -> Iterator[Problem]:
     """Why the samples of an experiment cannot be protected one by one, each with its fix. Loads the data."""
     for part in sample_guarantees(e):
-        claim, data = f"{part.slot} = {part.name}", rows_of(split_task(e))
+        claim, data = f"{part.slot} = {part._title}", rows_of(split_task(e))
         if data.origin is None and not transforms(e.partition):
             return
         key = seeds.keys(e.seed, "partition", 0, 0)
@@ -45,7 +45,7 @@ def isolation_problems(e: Experiment) -> Iterator[Problem]:
                           "oversampling")
         features_are_public = part.protected_unit == "label"
         if not features_are_public and transforms(e.partition) and _mixes_samples(e.partition, data, owner, key):
-            yield Problem(f"partition = {e.partition.name} transforms samples with statistics of other samples, so "
+            yield Problem(f"partition = {e.partition._title} transforms samples with statistics of other samples, so "
                           f"one sample changes many, and {claim} accounts for one",
                           "transform the features beforehand with public statistics, or choose another partition",
                           "partition")

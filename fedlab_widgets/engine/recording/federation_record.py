@@ -46,8 +46,8 @@ def with_settings(federation: Federation, e: Experiment, user_code: bool = True)
     if not isinstance(eligible, range):
         eligible = [i for i in eligible if i < count]   # a form may still hold the IDs of a larger federation
     included = ids if len(eligible) == count else ids.intersection(eligible)
-    if e.attack is not None and isinstance(e.attack.liars, tuple):
-        malicious = included.intersection(e.attack.liars)
+    if e.attack is not None and isinstance(e.attack.malicious, tuple):
+        malicious = included.intersection(e.attack.malicious)
     else:
         malicious = included.intersection(liars(e.active_attack, count, e.seed, eligible).tolist())
     form: Any = "vertical" if e.partition.splits_columns else "star"

@@ -42,7 +42,7 @@ class RunEvents:
     def initial_warnings(self) -> Iterator[Event]:
         """The plan's notes."""
         plan = self._driver.plan
-        kinds = {text: kind for kind, text in planned_caveats(plan.experiment, plan.world.revision)}
+        kinds = {text: kind for kind, text in planned_caveats(plan.experiment)}
         for text in plan.notes:
             subject = text.subject if isinstance(text, Note) else ""
             yield Warned(0, text, caveat=kinds.get(text, ""), note=subject)

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 
 from torch import Tensor
 
-from ...compat.revisions import Change
 from ...core.accounting.budget import single_release
 from ...core.accounting.sample_account import SampleAccount
 from ...core.data.metrics import named
@@ -37,7 +36,6 @@ class CountPlan:
     """
 
     experiment: Experiment
-    revision: int
     training: Tensor
     validation: Tensor
     test: Tensor
@@ -47,7 +45,7 @@ class CountPlan:
 
     @staticmethod
     @lru_cache(maxsize=2)
-    def of(e: Experiment, revision: int) -> CountPlan:
+    def of(e: Experiment) -> CountPlan:
         sites: Any = e.task
         task = sites.stand_in() if sites.at_sites else sites
         training = sites.site_sizes(e.local.protects_persons)[0]
@@ -55,25 +53,21 @@ class CountPlan:
         metrics = [named(name).key for name in task.metrics]
         ranked = 1 if len(task.labels) == 2 or task.positive is not None else len(task.labels)
         ranked *= AUC in metrics
-        return CountPlan(e, revision, training, validation, test, len(task.groups), ranked, metrics[0] == AUC)
+        return CountPlan(e, training, validation, test, len(task.groups), ranked, metrics[0] == AUC)
 
     @cached_property
     def rounds(self) -> frozenset[int]:
         """The rounds after which a site may be asked for its counts."""
         e = self.experiment
-        if evaluates_once(e, self.revision):
+        if evaluates_once(e):
             return frozenset([e.rounds])
-        first = e.evaluate.start if self.is_thrifty else 1
+        first = e.evaluate.start if e.task.has_noisy_counts else 1
         return frozenset(number for number in range(first, e.rounds) if number % e.evaluate.every == 0) | {e.rounds}
-
-    @property
-    def is_thrifty(self) -> bool:
-        return self.experiment.task.has_noisy_counts and Change.FEW_NOISY_EVALUATIONS.applies_to(self.revision)
 
     @cached_property
     def has_scores(self) -> bool:
         """Whether sites report histograms of scores, which raise the noise on all other counts."""
-        if not self.ranked or not self.is_thrifty or self.leads_with_auc:
+        if not self.ranked or not self.experiment.task.has_noisy_counts or self.leads_with_auc:
             return bool(self.ranked)
         multipliers = (self.multiplier(site, self.experiment.rounds) for site in range(len(self.test)))
         in_bin = math.hypot(*multipliers) * math.sqrt(self.groups * (1 + self.ranked))
@@ -98,8 +92,7 @@ class CountPlan:
     def account(self) -> SampleAccount:
         e = self.experiment
         local: Any = e.local
-        per_client = Change.PER_CLIENT_NOISE.applies_to(self.revision)
-        return local.account(self.training, e.rounds, demands_of(releases_of(e)), per_client, revision=self.revision)
+        return local.account(self.training, e.rounds, demands_of(releases_of(e)))
 
 
 _single_release = lru_cache(maxsize=256)(single_release)

@@ -10,7 +10,7 @@ import torch
 
 from ...core.data.metrics import NOISE_MARGIN
 from ...core.random import seeds
-from ...core.types import State, Tables
+from ...core.types import RunState, Tables
 from ...parts.evaluate.accuracy import Accuracy
 from ...parts.evaluate.gaps import Gaps
 from ..plan import Plan
@@ -23,11 +23,11 @@ DRAWS = 30  # the largest of their errors exceeds a further one in 30 of 31 case
 EXTREMES = ("worst_client", "best_client")
 
 
-def with_margins(plan: Plan, state: State, replies: Mapping[int, Tensors], figures: dict[str, float]) -> Tables:
+def with_margins(plan: Plan, state: RunState, replies: Mapping[int, Tensors], figures: dict[str, float]) -> Tables:
     """`pooled.tables`, and for noisy counts the half-width of each metric's 95% interval. It costs no privacy."""
     if not plan.experiment.task.has_noisy_counts:
         return pooled.tables(plan, state, replies, figures)
-    counting = CountPlan.of(plan.experiment, plan.world.revision)
+    counting = CountPlan.of(plan.experiment)
     replies = _as_counts(replies, counting)
     tables = pooled.tables(plan, state, replies, figures)
     multipliers = {site: counting.multiplier(site, state.round) for site in replies}

@@ -13,7 +13,7 @@ from torch import Tensor
 
 from ...core.data.metrics import Metric
 from ...core.data.scores import Scores
-from ...core.types import State, Tables
+from ...core.types import RunState, Tables
 from ...core.world import World
 from ...disparity.gap_sources import GapSource
 from ...disparity.private_tables import reading_of
@@ -27,12 +27,12 @@ from .named_tensors import Tensors, under
 from .totals import GLOBAL, SPLITS, needs_only_accuracy, reply_shapes, shapes
 
 
-def tables(plan: Plan, state: State, replies: Mapping[int, Tensors], figures: dict[str, float]) -> Tables:
+def tables(plan: Plan, state: RunState, replies: Mapping[int, Tensors], figures: dict[str, float]) -> Tables:
     """As `evaluation.measure`, with further `figures`. A site without a reply counts as one without samples."""
     world, data, like = plan.world, plan.world.data, next(iter(replies.values()))
     total = {name: torch.stack([replies[i][name] if i in replies else torch.zeros_like(like[name])
                                 for i in range(world.clients)]) for name in reply_shapes(plan)}
-    counting = CountPlan.of(plan.experiment, world.revision)
+    counting = CountPlan.of(plan.experiment)
     held_out, tested = counting.validation, int(counting.test[[*replies]].sum())
     by_site = _client_tests(plan, total, replies) if tested else None
     own, test = _scored(plan, total)
@@ -49,7 +49,6 @@ def tables(plan: Plan, state: State, replies: Mapping[int, Tensors], figures: di
     return Tables(plan.panel, own.counts, own.losses, test.counts[0], float(test.losses), data.groups, data.favourable,
                   world.seed, state.round, reading_of(state.round, plan.experiment.evaluate.every), **found,
                   gap_source=source.value, group_counts=test.counts[0] if on_test_set else None,
-                  revision=world.revision,
                   own=plan.figures(state) | {"sites_evaluated": len(replies), "samples_tested": tested} | figures,
                   client_tests=by_site)
 
@@ -57,7 +56,7 @@ def tables(plan: Plan, state: State, replies: Mapping[int, Tensors], figures: di
 def _client_tests(plan: Plan, total: Tensors, replies: Mapping[int, Tensors]) -> dict[str, list[Any]]:
     """As `engine.metrics.client_tests`, from the totals of which the global test metrics are the sum."""
     e, world = plan.experiment, plan.world
-    sizes = [size if i in replies else 0 for i, size in enumerate(CountPlan.of(e, world.revision).test.tolist())]
+    sizes = [size if i in replies else 0 for i, size in enumerate(CountPlan.of(e).test.tolist())]
     test = {name: total[f"test_{name}"] for name in shapes(plan)}
     scored = _by_owner(world, test, [slice(i, i + 1) for i in range(world.clients)])
     return result_columns(world, sizes, scored.values[recorded_metrics(world)[0].name].tolist())

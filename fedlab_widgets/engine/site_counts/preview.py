@@ -7,7 +7,7 @@ from typing import Any, cast
 
 import torch
 
-from ...core.types import State, Tables
+from ...core.types import RunState, Tables
 from ...parts.task.arrays import Arrays, rows_of
 from ..plan import Plan
 from .count_noise import noisy_evaluation
@@ -16,10 +16,10 @@ from .noise_margins import with_margins
 from .totals import evaluation
 
 
-def measure(plan: Plan, state: State) -> Tables:
+def measure(plan: Plan, state: RunState) -> Tables:
     """As `engine.metrics.evaluation.measure`."""
     world, rows = plan.world, rows_of(cast(Arrays, plan.experiment.task))
-    counting, offsets = CountPlan.of(plan.experiment, world.revision), plan.logit_offsets(state)
+    counting, offsets = CountPlan.of(plan.experiment), plan.logit_offsets(state)
     owner = torch.from_numpy(rows["client"][rows["test"]])
     replies = {}
     for site in range(world.clients):

@@ -10,9 +10,9 @@ from torch import Tensor
 from ...core.data.metrics import positive_class
 from ...core.data.persons import person_shares
 from ...core.data.scores import Scores
-from ...core.types import State
+from ...core.types import RunState
 from ...core.world import World
-from ..metrics.evaluation import correct, scored_clients
+from ..metrics.evaluation import correct
 from ..metrics.scoring import Samples, Series, batches_of, in_threads, recorded_metrics
 from ..plan import Plan
 from .count_plan import BINS, NOISY_BINS, CountPlan
@@ -40,7 +40,7 @@ def shapes(plan: Plan) -> dict[str, tuple[int, ...]]:
     if data.kind != "classification":
         return {"loss": (), "errors": (groups, 5)}
     found: dict[str, tuple[int, ...]] = {"loss": (), "counts": (groups, labels, labels)}
-    if CountPlan.of(e, plan.world.revision).has_scores:
+    if CountPlan.of(e).has_scores:
         found["scores"] = (groups, len(ranked_classes(plan.world)), 2, NOISY_BINS if e.task.has_noisy_counts else BINS)
     return found
 
@@ -65,9 +65,9 @@ def _compares_with_global(plan: Plan) -> bool:
 
 
 @torch.no_grad()
-def evaluation(plan: Plan, state: State, offsets: Tensor | None, test_ids: Tensor | None) -> Tensors:
+def evaluation(plan: Plan, state: RunState, offsets: Tensor | None, test_ids: Tensor | None) -> Tensors:
     """The exact totals of the one site in `plan.panel`, given its logit `offsets` and any IDs of its test samples."""
-    splits = Samples.held_out(plan.world, plan.panel, scored_clients(plan, state)), Samples.test_set(plan.world)
+    splits = Samples.held_out(plan.world, plan.panel, plan.scored_clients), Samples.test_set(plan.world)
     weights = [torch.ones(len(samples.rows), dtype=torch.int64) for samples in splits]
     if plan.experiment.task.has_noisy_counts and plan.world.protects_persons:
         assert plan.world.shards.ids is not None and test_ids is not None

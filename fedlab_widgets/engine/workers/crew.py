@@ -16,7 +16,7 @@ import torch
 from ...core.activity import track
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.spec.part import parts_in
-from ...core.types import Cohort, Interrupted, State, Stop, never
+from ...core.types import Cohort, Interrupted, RunState, Stop, never
 from ...core.user_code.user_objects import runs_user_code
 from ..metrics.scoring import in_threads
 from . import inside, pool
@@ -191,5 +191,5 @@ def _each(work: Callable[[Any], Any], pieces: list) -> tuple[list, inside.Output
     return [*map(work, pieces)], inside.verified()
 
 
-def _train(function: Callable, plan: Plan, state: State, piece: tuple[Cohort, torch.Tensor | None, dict]) -> Any:
+def _train(function: Callable, plan: Plan, state: RunState, piece: tuple[Cohort, torch.Tensor | None, dict]) -> Any:
     return function(plan, with_own(state, *piece), never, piece[0])

@@ -61,7 +61,7 @@ OPTIMISATION = [
                 0.1, PLAIN | {"aggregate.weights": "uniform", "rounds": 20, "evaluate.every": 1}
             ),
             "Asynchronous FedAvg": rate(
-                0.01, {"schedule": {"part": "fl.buffer", "size": 1}, "rounds": 2000, "evaluate.every": 100}
+                0.01, {"schedule": {"part": "fl.buffered_async", "size": 1}, "rounds": 2000, "evaluate.every": 100}
             ),
         },
         "accuracy time upload",
@@ -149,13 +149,13 @@ FAULTY_WORKERS = {
     "partition": {"part": "fl.iid", "clients": 15},
     "net": MLP(hidden=(32,)),
     "local": SGD(lr=1.0, steps=1, batch=128),
-    "server": "fl.momentum",
-    "attack": {"part": "fl.uniform_noise", "liars": 0.2},
+    "server": "fl.server_momentum",
+    "attack": {"part": "fl.uniform_noise", "malicious": 0.2},
     "rounds": 150,
     "evaluate": Evaluation(every=5),
 }
 # No attack applies to both rankings and weights, so each method faces one of its own.
-WEIGHTS_UNDER_ATTACK = sgd(epochs=2, batch=16) | {"attack": {"part": "fl.min_sum", "liars": 0.2}}
+WEIGHTS_UNDER_ATTACK = sgd(epochs=2, batch=16) | {"attack": {"part": "fl.min_sum", "malicious": 0.2}}
 
 ROBUSTNESS = [
     *paper(
@@ -178,7 +178,7 @@ ROBUSTNESS = [
             "Multi-Krum": rate(0.3, WEIGHTS_UNDER_ATTACK | {"aggregate": {"part": "fl.krum", "f": 4, "select": 12}}),
         },
         WITH_BYTES,
-        own=rate(0.3, {"attack": {"part": "fl.reverse_ranks", "liars": 0.2}}),
+        own=rate(0.3, {"attack": {"part": "fl.reverse_ranks", "malicious": 0.2}}),
         label="4 of 20 clients malicious, with an attack for each method",
         grids=BY_RATE,
     ),
@@ -255,7 +255,7 @@ SYSTEMS = [
         "Sampling a few clients per round without a server matches gossip with far less communication.",
         {
             "Gossip, no churn": rate(0.3, GOSSIP),
-            "FedAvg, no churn": rate(0.1, PLAIN | {"schedule.sampler": {"part": "fl.fixed", "m": 6}}),
+            "FedAvg, no churn": rate(0.1, PLAIN | {"schedule.sampler": {"part": "fl.uniform_sampler", "m": 6}}),
         },
         WITH_BYTES,
         own=rate(0.3),
@@ -336,7 +336,7 @@ FAIRNESS = [
         "Quotas repair an election of clients in which the voters underrate one group.",
         {
             "No quotas": {"schedule.quotas": 0.0},
-            "Random sampling": PLAIN | {"schedule.sampler": {"part": "fl.fixed", "m": 6}},
+            "Random sampling": PLAIN | {"schedule.sampler": {"part": "fl.uniform_sampler", "m": 6}},
         },
         f"worst_group {GAP}",
     ),
@@ -345,7 +345,7 @@ FAIRNESS = [
         "Sampling groups by their learning curves helps the worst group.",
         {
             "Equal budgets": {"schedule.aim": "shares", "schedule.weights": (1, 1, 1)},
-            "Random sampling": PLAIN | {"schedule.sampler": {"part": "fl.fixed", "m": 10}},
+            "Random sampling": PLAIN | {"schedule.sampler": {"part": "fl.uniform_sampler", "m": 10}},
         },
         "worst_group accuracy",
         seeds=10,

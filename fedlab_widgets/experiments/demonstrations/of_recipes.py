@@ -84,7 +84,7 @@ PERSONALISATION = [
     ),
 ]
 
-UNCOMPRESSED = {"Uncompressed": {"encode": "fl.update"}}
+UNCOMPRESSED = {"Uncompressed": {"encode": "fl.uncompressed"}}
 BY_SEEDS = "Seeds and a few numbers can replace whole updates."
 
 COMMUNICATION = [
@@ -154,13 +154,13 @@ ATTACKS = [
 PRIVATE = "Differential privacy costs some accuracy."
 SPENT = "accuracy epsilon"
 SAMPLED = {
-    "schedule.sampler": {"part": "fl.poisson", "q": 0.05},
-    "privatise": {"part": "fl.gaussian", "clip": 0.5, "epsilon": 8.0},
+    "schedule.sampler": {"part": "fl.poisson_sampler", "q": 0.05},
+    "privatise": {"part": "fl.central_dp", "clip": 0.5, "epsilon": 8.0},
 }
 
 PRIVACY = [
     *demonstrate("dp-fedavg dp-fedavg-adaptive local-dp streaming-diloco-private", PRIVATE, NO_PRIVACY, SPENT),
-    *demonstrate("distributed-dp", PRIVATE, {"No privacy": {"privatise": None, "encode": "fl.update"}}, SPENT),
+    *demonstrate("distributed-dp", PRIVATE, {"No privacy": {"privatise": None, "encode": "fl.uncompressed"}}, SPENT),
     *demonstrate("dp-sgd-local", PRIVATE, {"No privacy": {"local": SGD(lr=0.2, steps=20, batch=64)}}, SPENT),
     *demonstrate(
         "dp-ftrl",
@@ -171,7 +171,7 @@ PRIVACY = [
     *demonstrate(
         "secure-aggregation",
         "Hiding each update from the server costs bytes, but no accuracy.",
-        {"No privacy": {"encode": "fl.update"}},
+        {"No privacy": {"encode": "fl.uncompressed"}},
         WITH_BYTES,
     ),
     *demonstrate(
@@ -274,7 +274,7 @@ OTHER_MODELS = [
     *demonstrate(
         "federated-mf",
         "An adaptive server learns the embeddings of rare items faster than plain averaging does.",
-        {"Plain averaging": {"server": "fl.apply"}},
+        {"Plain averaging": {"server": "fl.server_sgd"}},
         "recall",
     ),
 ]

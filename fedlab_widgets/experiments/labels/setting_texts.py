@@ -29,7 +29,7 @@ def setting_text(key: str, label: str, value: Any) -> str:
             return translate("Only client {client}", client=str(client))
         case "schedule.clients", tuple():
             return translate("Only clients {clients}", clients=_ranges(value))
-        case "attack.liars", float() | tuple():
+        case "attack.malicious", float() | tuple():
             return malicious_text(value)
         case "attack.malicious_count", int():
             return malicious_text(value)

@@ -12,7 +12,6 @@ from torch import nn
 from ...core.errors import BadInput
 from ...core.imports import PACKAGE
 from ...core.spec import index
-from ...core.spec.aliases import public_name
 from ...core.spec.part import Part, Spec, built_in_name, slot, slots
 from ...core.spec.spec_help import document_fields
 from ...core.user_code.signatures import accepts
@@ -129,7 +128,7 @@ class Algorithm(Hooks):
             if isinstance(part, Part):
                 type(part)(**dict(part))   # its own checks of the arguments, which a copy skips
         for name in combined(self.defined(), self._added())[1]:
-            text = f"{public_name(type(self))} has its own {name}; for another one, write fl.FedAvg({name}=...)"
+            text = f"{type(self).__name__} has its own {name}; for another one, write fl.FedAvg({name}=...)"
             raise PydanticCustomError("worded", "{text}", {"text": text})
         return self
 

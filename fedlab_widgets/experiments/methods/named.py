@@ -14,7 +14,7 @@ from ...parts.correct.normalise_steps import NormaliseSteps
 from ...parts.correct.prototypes import Prototypes
 from ...parts.correct.proximal import Proximal
 from ...parts.correct.sharpness_aware import SharpnessAware
-from ...parts.distribute.keep_layers import KeepLayers
+from ...parts.distribute.keep_layers import LocalLayers
 from ...parts.distribute.last_sent import LastSent
 from ...parts.distribute.pooled_training import PooledTraining
 from ...parts.encode.quantise import Quantise
@@ -25,10 +25,10 @@ from ...parts.fairness.reweigh import Reweigh
 from ...parts.local.head_then_body import HeadThenBody
 from ...parts.personalise.mixture import Mixture
 from ...parts.personalise.own_model import OwnModel
-from ...parts.schedule.buffer import Buffer
+from ...parts.schedule.buffer import BufferedAsync
 from ...parts.server.adaptive import Adaptive
 from ...parts.server.extrapolation import Extrapolation
-from ...parts.server.momentum import Momentum
+from ...parts.server.momentum import ServerMomentum
 from .algorithm import Algorithm, argument
 
 
@@ -55,7 +55,7 @@ class FedProx(Algorithm):
 
 
 @plain_version("scaffold")
-class Scaffold(Algorithm):
+class SCAFFOLD(Algorithm):
     """FedAvg with control variates against client drift. Doubles upload and download.
 
     Source: Karimireddy et al. (2020).
@@ -89,7 +89,7 @@ class FedNova(Algorithm):
     brings = {"correct": (NormaliseSteps(),)}
 
 
-class Moon(Algorithm):
+class MOON(Algorithm):
     """Adds a contrastive loss that keeps local representations close to the global model's.
 
     Source: Li et al. (2021c).
@@ -120,10 +120,10 @@ class FedAvgM(Algorithm):
     """
 
     recipe = "fedavgm"
-    brings = {"server": Momentum()}
-    lr: float = argument(Momentum, "lr")
-    beta: float = argument(Momentum, "beta")
-    nesterov: bool = argument(Momentum, "nesterov")
+    brings = {"server": ServerMomentum()}
+    lr: float = argument(ServerMomentum, "lr")
+    beta: float = argument(ServerMomentum, "beta")
+    nesterov: bool = argument(ServerMomentum, "nesterov")
 
 
 @plain_version("fedadam", lr="server_lr")
@@ -183,7 +183,7 @@ class LocalOnly(Algorithm):
     """Baseline without federation: each client trains alone and is evaluated with its own model."""
 
     recipe = "local-only"
-    brings = {"distribute": KeepLayers()}
+    brings = {"distribute": LocalLayers()}
 
 
 class Centralised(Algorithm):
@@ -228,8 +228,8 @@ class FedPer(Algorithm):
     """
 
     recipe = "fedper"
-    brings = {"distribute": KeepLayers()}
-    layers: tuple[str, ...] = argument(KeepLayers, "layers", ("@head",))
+    brings = {"distribute": LocalLayers()}
+    layers: tuple[str, ...] = argument(LocalLayers, "layers", ("@head",))
 
 
 class FedRep(Algorithm):
@@ -239,8 +239,8 @@ class FedRep(Algorithm):
     """
 
     recipe = "fedrep"
-    brings = {"distribute": KeepLayers(), "local": HeadThenBody()}
-    layers: tuple[str, ...] = argument(KeepLayers, "layers", ("@head",))
+    brings = {"distribute": LocalLayers(), "local": HeadThenBody()}
+    layers: tuple[str, ...] = argument(LocalLayers, "layers", ("@head",))
     head_epochs: int = argument(HeadThenBody, "head_epochs", 1)
 
 
@@ -251,7 +251,7 @@ class FedBN(Algorithm):
     """
 
     recipe = "fedbn"
-    brings = {"distribute": KeepLayers(layers=("@norm",))}
+    brings = {"distribute": LocalLayers(layers=("@norm",))}
 
 
 class FedProto(Algorithm):
@@ -261,7 +261,7 @@ class FedProto(Algorithm):
     """
 
     recipe = "fedproto"
-    brings = {"distribute": KeepLayers(), "correct": (Prototypes(),)}
+    brings = {"distribute": LocalLayers(), "correct": (Prototypes(),)}
     mu: float = argument(Prototypes, "mu")
 
 
@@ -319,10 +319,10 @@ class FedBuff(Algorithm):
     """
 
     recipe = "fedbuff"
-    brings = {"schedule": Buffer(weights="identical"), "distribute": LastSent(),
+    brings = {"schedule": BufferedAsync(weights="identical"), "distribute": LastSent(),
               "aggregate": Mean(weights="uniform", denominator="expected")}
-    size: int = argument(Buffer, "size")
-    staleness: float = argument(Buffer, "staleness", 0.5)
+    size: int = argument(BufferedAsync, "size")
+    staleness: float = argument(BufferedAsync, "staleness", 0.5)
 
 
 def __getattr__(name: str) -> Any:

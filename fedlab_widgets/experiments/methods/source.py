@@ -7,7 +7,6 @@ import re
 from typing import Any, NamedTuple
 
 from ...core.errors import BadInput
-from ...core.spec.aliases import public_name
 from ...core.spec.part import Part, Spec, built_in_name
 from ...core.spec.plain_version import PLAIN_VERSIONS
 from ...core.user_code.definitions import Statement, definition, joined, statements
@@ -102,7 +101,7 @@ def _mechanism(value: Any) -> Part | None:
 def _method_code(method: Algorithm, is_private: bool) -> Code:
     found = [code for code in (_own_code(method), *map(_code_of, method._added().values())) if code]
     if not found:
-        short = ", ".join(sorted(f"fl.{public_name(cls)}" for cls in _with_plain_version()))
+        short = ", ".join(sorted(f"fl.{cls.__name__}" for cls in _with_plain_version()))
         raise BadInput(f"method = {method.label} has no short version in plain PyTorch; choose one of {short}, or any "
                        "fl.Method. To change a named method without its code, subclass it and add hooks")
     calls = {slot: call for code in found for slot, call in code.calls.items()}
@@ -164,8 +163,8 @@ def _plain_code(spec: Spec, values: dict[str, Any]) -> Code:
     offered = {name for each in found for name in each.defaults}
     for name, value in values.items():
         if version.renamed.get(name, name) not in offered and value != cls.model_fields[name].default:
-            raise BadInput(f"the short version of fl.{public_name(cls)} has no {name} = {value!r}; start from "
-                           f"fl.source(fl.{public_name(cls)}()), and make that change in its code")
+            raise BadInput(f"the short version of fl.{cls.__name__} has no {name} = {value!r}; start from "
+                           f"fl.source(fl.{cls.__name__}()), and make that change in its code")
     defaults = {version.renamed.get(name, name): source_of(value, 0) for name, value in values.items()}
     calls = {SLOTS[ast.unparse(each.node.bases[0])]: f"{each.node.name}()"
              for each in found if isinstance(each.node, ast.ClassDef)}

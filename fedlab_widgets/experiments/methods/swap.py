@@ -135,7 +135,7 @@ def _put_on(e: Experiment, method: Algorithm, hold: bool, asked: dict[str, Any])
         parts[slot] = on_setting(parts[slot], part, _default(e, slot), hold) if slot in parts else part
     new = replace(setting, parts, Unchecked)
     if any(each not in separate(new)[0].get("correct", ()) for each in correct):
-        raise BadInput(f"method = {method.label} has corrections, which local = {new.local.name} cannot apply; "
+        raise BadInput(f"method = {method.label} has corrections, which local = {new.local._title} cannot apply; "
                        "remove one of them")
     lost = [Problem(f"method = {method.label} has its own {slot}, so it cannot keep {slot} = "
                     f"{value_label(getattr(e, slot))}", "remove one of them", (METHOD, slot)) for slot in clashes]

@@ -2,13 +2,13 @@
 
 from ...parts.adapters.averaging_error import AveragingError
 from ...parts.adapters.bottleneck import Bottleneck
-from ...parts.adapters.exact_lora import ExactLora
-from ...parts.adapters.lora import Lora
+from ...parts.adapters.exact_lora import ExactLoRA
+from ...parts.adapters.lora import LoRA
 from ...parts.adapters.mixture_of_shards import MixtureOfShards
 from ...parts.adapters.multi_head_routing import ROUTING, MultiHeadRouting
 from ...parts.adapters.scaled_adapters import ScaledAdapters
 from ...parts.adapters.soft_prompt import SoftPrompt
-from ...parts.distribute.keep_layers import KeepLayers
+from ...parts.distribute.keep_layers import LocalLayers
 from ...parts.evaluate.accuracy import Accuracy
 from ...parts.evaluate.writing import Writing
 from ...parts.local.adamw import AdamW
@@ -41,14 +41,14 @@ enter(
     label="LoRA", defines="net",
     differences=("The paper is a benchmark package; this is its baseline on a small character-level model, without its "
                  "datasets or dropout. Quantisation and gradient checkpointing need a Hugging Face model."),
-    net=Lora(of=AustenTransformer()), probe=AveragingError(), **novels(0.025),
+    net=LoRA(of=AustenTransformer()), probe=AveragingError(), **novels(0.025),
 )
 
 enter(
     "ffa-lora", "LoRA that trains only B: half the bytes, and averaging is exact.",
     "Sun et al. (2024)", label="FFA-LoRA", defines="net",
     differences="A is drawn uniformly, as in peft. No differential privacy by default. Written from the abstract.",
-    net=Lora(of=AustenTransformer(), freeze_a=True), **novels(0.05),
+    net=LoRA(of=AustenTransformer(), freeze_a=True), **novels(0.05),
 )
 
 enter(
@@ -56,7 +56,7 @@ enter(
     "Singhal et al. (2025)", label="FedEx-LoRA", defines="net",
     differences=("The residual is stored as low-rank factors beside the frozen weights instead of being added to them, "
                  "and clients are weighted by their samples."),
-    net=ExactLora(of=AustenTransformer()), **novels(0.025),
+    net=ExactLoRA(of=AustenTransformer()), **novels(0.025),
 )
 
 enter(
@@ -89,7 +89,7 @@ enter(
     "Caccia et al. (2023)", label="MHR", defines="net",
     differences=("The paper's tasks are clients here. The recipe is its multi-task training; personalise=few_shot adds "
                  "the transfer to unseen clients. Written from summaries of its abstract and code."),
-    task=Digits(), partition=Rotated(turns=4, of=IID(clients=12)), distribute=KeepLayers(layers=(ROUTING,)),
+    task=Digits(), partition=Rotated(turns=4, of=IID(clients=12)), distribute=LocalLayers(layers=(ROUTING,)),
     net=MultiHeadRouting(of=WarmStart(of=MLP(hidden=(64,)), rows=300, steps=200)),
     local=AdamW(lr=0.01, steps=10, batch=16, keep=True), rounds=20,
 )
@@ -99,7 +99,7 @@ enter(
     "Frohmann et al. (2024)", label="ScaLearn", defines="net",
     differences=("The paper's tasks are clients here. Scales start at 1 / S instead of 2 / S, without dropout. Its "
                  "text tasks and AdapterFusion baseline are missing."),
-    task=Digits(), partition=Distorted(kinds=1, of=IID(clients=12)), distribute=KeepLayers(),
+    task=Digits(), partition=Distorted(kinds=1, of=IID(clients=12)), distribute=LocalLayers(),
     net=ScaledAdapters(of=WarmStart(of=MLP(hidden=(64,)), rows=100), steps=200),
     local=AdamW(lr=0.02, steps=5, batch=16, keep=True), rounds=10,
 )

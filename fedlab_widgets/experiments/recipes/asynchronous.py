@@ -5,10 +5,10 @@ from ...parts.distribute.last_sent import LastSent
 from ...parts.local.sgd import SGD
 from ...parts.net.mlp import MLP
 from ...parts.partition.dirichlet import Dirichlet
-from ...parts.schedule.buffer import Buffer
+from ...parts.schedule.buffer import BufferedAsync
 from ...parts.schedule.fixed_tick import FixedTick
-from ...parts.schedule.lockstep import Lockstep
-from ...parts.server.apply import Apply
+from ...parts.schedule.lockstep import Synchronous
+from ...parts.server.apply import ServerSGD
 from ...parts.task.benchmarks.shipped import Digits
 from ..methods.named import FedBuff
 from .book import group, named
@@ -30,7 +30,7 @@ enter(
 enter(
     **named(FedBuff),
     label="FedBuff", differences="There is no limit on concurrent clients, and no secure aggregation of the buffer.",
-    **COMMON, schedule=Lockstep(spread=0.8), local=SGD(lr=0.1, steps=5, batch=16), rounds=300,
+    **COMMON, schedule=Synchronous(spread=0.8), local=SGD(lr=0.1, steps=5, batch=16), rounds=300,
 )
 
 # N reports make one round's work, and each moves the model on its own: the server takes steps of about 1 / sqrt(N),
@@ -40,6 +40,6 @@ enter(
     "Fraboni et al. (2023), asynchronous FedAvg",
     label="Asynchronous FedAvg",
     differences="The server's learning rate is reduced to about 1 / sqrt(clients) for stability.",
-    **COMMON, schedule=Buffer(size=1, spread=0.8), local=SGD(lr=0.05, steps=5, batch=16),
-    server=Apply(lr=0.22), rounds=800,
+    **COMMON, schedule=BufferedAsync(size=1, spread=0.8), local=SGD(lr=0.05, steps=5, batch=16),
+    server=ServerSGD(lr=0.22), rounds=800,
 )

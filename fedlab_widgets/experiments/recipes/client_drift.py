@@ -4,7 +4,7 @@ from typing import Any
 
 from ...core.spec.scenario import Scenario
 from ...parts.shared_scenarios import client_drift
-from ..methods.named import FedDyn, FedNova, FedProx, Moon, Scaffold
+from ..methods.named import MOON, SCAFFOLD, FedDyn, FedNova, FedProx
 from .book import group, named
 
 enter = group("clients that differ")
@@ -23,7 +23,7 @@ enter(
 )
 
 enter(
-    **named(Scaffold, "skew"),
+    **named(SCAFFOLD, "skew"),
     label="SCAFFOLD", differences="None known; control variates are updated by option II.",
     scenario=client_drift(
         "Each client holds about two digits, and few participate per round. SCAFFOLD corrects the drift and reaches a "
@@ -50,6 +50,6 @@ enter(
 )
 
 enter(
-    **named(Moon, "skew"),
+    **named(MOON, "skew"),
     label="MOON", differences="There is no projection head: the representation is the input of the last layer.",
 )

@@ -24,5 +24,5 @@ compose("fedfix-scaffold", "FedFix with control variates, for clients that diffe
 compose("fedbuff-trimmed-mean", "FedBuff with a trimmed mean over each buffer, against Byzantine clients.",
         "fedbuff",
         label="FedBuff + trimmed mean",
-        **{"schedule.size": 10}, aggregate=TrimmedMean(f=2), attack=SignFlip(liars=0.1, scale=3.0),
+        **{"schedule.size": 10}, aggregate=TrimmedMean(f=2), attack=SignFlip(malicious=0.1, scale=3.0),
         rounds=150)

@@ -45,7 +45,7 @@ enter(
     scenario=Scenario(
         "There is no server. Clients that average their models with a few neighbours reach a higher accuracy than "
         "clients that train alone.",
-        "Local training only", baseline={"distribute": {"part": "fl.keep_layers", "layers": ["*"]}},
+        "Local training only", baseline={"distribute": {"part": "fl.local_layers", "layers": ["*"]}},
         shared=DIGITS | {"partition.clients": 16, "net": "fl.mlp", "local.batch": 16, "local.lr": 0.3}),
 )
 

@@ -13,7 +13,7 @@ from ...parts.local.sgd import SGD
 from ...parts.net.transformer import CharTransformer
 from ...parts.partition.by_group import ByGroup
 from ...parts.server.adaptive import Adaptive
-from ...parts.server.momentum import Momentum
+from ...parts.server.momentum import ServerMomentum
 from ...parts.task.benchmarks.austen import Austen
 from ..experiment import Evaluation
 from .book import group
@@ -22,7 +22,7 @@ enter = group("workers that seldom meet")
 
 NOVELS = {"task": Austen(), "net": CharTransformer(), "partition": ByGroup(clients=6, skew=1.0),
           "aggregate": Mean(weights="uniform")}
-OUTER = {"server": Momentum(lr=0.7, beta=0.9, nesterov=True)}
+OUTER = {"server": ServerMomentum(lr=0.7, beta=0.9, nesterov=True)}
 READINGS = (Accuracy(), Writing())
 
 # A step a round: Adam at the server on the mean gradient, without decay and bias correction. With beta2 = 0.99 its

@@ -1,15 +1,15 @@
 """Compressed updates: quantised, thinned, of low rank; and a compressed model."""
 
 from ...core.spec.scenario import Scenario
-from ...parts.encode.drive import Drive
+from ...parts.encode.drive import DRIVE
 from ...parts.encode.low_rank import LowRank
 from ...parts.encode.quantise import Quantise
 from ...parts.encode.random_mask import RandomMask
 from ...parts.encode.sign import Sign
 from ...parts.local.sgd import SGD
 from ...parts.net.shared_weights import SharedWeights
-from ...parts.schedule.lockstep import Lockstep
-from ...parts.schedule.samplers import Fixed
+from ...parts.schedule.lockstep import Synchronous
+from ...parts.schedule.samplers import UniformSampler
 from ..methods.named import FedPAQ
 from ..standard_settings import standard
 from .book import SAME, group, named
@@ -25,7 +25,7 @@ enter(
 )
 
 enter(
-    **named(FedPAQ, "bytes") | {"schedule": Lockstep(sampler=Fixed(m=5))},
+    **named(FedPAQ, "bytes") | {"schedule": Synchronous(sampler=UniformSampler(m=5))},
     label="FedPAQ", differences=SAME,
 )
 
@@ -55,7 +55,7 @@ enter(
     "drive", "Stateless one-bit quantisation after a random rotation: 25 to 30 times less upload.",
     "Vargaftik et al. (2021)", label="DRIVE",
     differences="Updates are rotated in blocks, which need less padding than one rotation of the whole vector.",
-    **standard("bytes", Drive()),
+    **standard("bytes", DRIVE()),
 )
 
 enter(

@@ -25,9 +25,9 @@ enter(
     "A missing class counts as 1e-8 samples. Counts are each client's own, whereas PFLlib sums them over all clients.",
     scenario=Scenario(
         "One client with three digits trains per round. FedAvg forgets the other digits, while FedLC reaches a "
-        "higher accuracy.", "FedAvg", baseline={"local.lr": 0.3}, featured=False,
+        "higher accuracy.", "FedAvg", baseline={"local.lr": 0.3}, changes={"local.lr": 0.3}, featured=False,
         shared=DIGITS | {"partition": {"part": "fl.labels_per_client", "clients": 20, "labels": 3},
-                         "schedule.sampler": {"part": "fl.fixed", "m": 1}, "local.epochs": 5}),
+                         "schedule.sampler": {"part": "fl.uniform_sampler", "m": 1}, "local.epochs": 5}),
 )
 
 enter(
@@ -45,7 +45,8 @@ enter(
         "Clients train for long on few digits. FedDF distils their models on 300 unlabelled samples, and usually "
         "reaches a higher accuracy than averaging alone.", "FedAvg (same labelled samples)", featured=False,
         shared=DIGITS | {"partition": {"part": "fl.dirichlet", "clients": 20, "alpha": 0.1, "min_rows": 10},
-                         "schedule.sampler": {"part": "fl.fixed", "m": 8}, "rounds": 5}, changes={"local.epochs": 10},
+                         "schedule.sampler": {"part": "fl.uniform_sampler", "m": 8}, "rounds": 5},
+        changes={"local.epochs": 10, "local.lr": 0.3},
         baseline={"local": {"part": "fl.feddf", "lr": 0.3, "epochs": 10, "server_steps": 0}}),
 )
 

@@ -1,19 +1,19 @@
 """Differential privacy of clients or of single rows, from a trusted server or from the server too."""
 
 from ...parts.aggregate.mean import Mean
-from ...parts.encode.secure_sum import SecureSum
+from ...parts.encode.secure_sum import SecureAggregation
 from ...parts.local.private_sgd import PrivateSGD
 from ...parts.local.sgd import SGD
 from ...parts.partition.iid import IID
 from ...parts.partition.quantity import Quantity
 from ...parts.privatise.adaptive_clip import AdaptiveClip
 from ...parts.privatise.correlated_noise import CorrelatedNoise
-from ...parts.privatise.discrete_gaussian import DiscreteGaussian
-from ...parts.privatise.gaussian import Gaussian
-from ...parts.privatise.local_noise import LocalNoise
-from ...parts.schedule.lockstep import Lockstep
-from ...parts.schedule.samplers import InTurn
-from ...parts.server.momentum import Momentum
+from ...parts.privatise.discrete_gaussian import DistributedDP
+from ...parts.privatise.gaussian import CentralDP
+from ...parts.privatise.local_noise import LocalDP
+from ...parts.schedule.lockstep import Synchronous
+from ...parts.schedule.samplers import RoundRobin
+from ...parts.server.momentum import ServerMomentum
 from ...parts.task.benchmarks.shipped import Digits
 from ..standard_settings import standard
 from .book import group
@@ -25,7 +25,7 @@ enter(
     "McMahan et al. (2018)", label="DP-FedAvg",
     differences=("Flat clipping and the fixed-denominator estimator only, accounted for by privacy loss "
                  "distributions instead of the moments accountant."),
-    **standard("privacy", privatise=Gaussian(clip=0.5, epsilon=4.0)),
+    **standard("privacy", privatise=CentralDP(clip=0.5, epsilon=4.0)),
 )
 
 enter(
@@ -50,7 +50,7 @@ enter(
     "Dwork and Roth (2014)", label="Local DP",
     differences=("The book's Gaussian mechanism, applied by each client to its clipped update; it describes no "
                  "federated algorithm."),
-    **standard("privacy", privatise=LocalNoise(clip=0.5, epsilon=8.0), aggregate=Mean()),
+    **standard("privacy", privatise=LocalDP(clip=0.5, epsilon=8.0), aggregate=Mean()),
 )
 
 enter(
@@ -58,7 +58,7 @@ enter(
     "Bonawitz et al. (2017)", label="Secure aggregation",
     differences=("Masks are shared with a bounded number of neighbours (Bell et al., 2020). There are no "
                  "signatures or consistency check, and keys derive from the run's seed."),
-    encode=SecureSum(),
+    encode=SecureAggregation(),
 )
 
 enter(
@@ -68,7 +68,7 @@ enter(
     differences=("The rotation is a Hartley transform instead of a padded Walsh-Hadamard transform. encode.fraction "
                  "sets the grid, which is checked for overflow but not tuned. No amplification by sampling is "
                  "claimed, and dropout is refused."),
-    **standard("privacy", privatise=DiscreteGaussian(clip=0.5, epsilon=8.0), encode=SecureSum()),
+    **standard("privacy", privatise=DistributedDP(clip=0.5, epsilon=8.0), encode=SecureAggregation()),
 )
 
 enter(
@@ -78,9 +78,9 @@ enter(
     differences=("Noise comes from the square-root factorisation by default; privatise.mechanism offers the paper's "
                  "trees, without restarts."),
     task=Digits(), partition=IID(clients=200),
-    schedule=Lockstep(sampler=InTurn(size=10)),
+    schedule=Synchronous(sampler=RoundRobin(size=10)),
     local=SGD(lr=0.1, epochs=5, batch=8),
     privatise=CorrelatedNoise(mechanism="sqrt", clip=0.5, epsilon=8.0),
     aggregate=Mean(weights="uniform", denominator="expected"),
-    server=Momentum(lr=0.3, beta=0.9), rounds=40,
+    server=ServerMomentum(lr=0.3, beta=0.9), rounds=40,
 )

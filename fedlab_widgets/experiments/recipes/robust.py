@@ -67,14 +67,14 @@ enter(
     "foolsgold", "Lowers the weight of clients with similar update histories, against Sybil attacks.",
     "Fung et al. (2020)", label="FoolsGold",
     differences="Coordinates are not weighted by importance, and updates are averaged instead of summed.",
-    **standard("attacks", FoolsGold(), attack=Sybils(liars=0.5)),
+    **standard("attacks", FoolsGold(), attack=Sybils(malicious=0.5)),
 )
 
 enter(
     "fltrust", "Weights updates by their agreement with a trusted client, even under a malicious majority.",
     "Cao et al. (2021)", label="FLTrust", differences="One trusted client stands in for the server's root dataset.",
     # The trusted client must be honest, and have samples like all others.
-    **standard("attacks", FLTrust(trusted=0), partition=IID(clients=10), **{"attack.liars": (1, 2)}),
+    **standard("attacks", FLTrust(trusted=0), partition=IID(clients=10), **{"attack.malicious": (1, 2)}),
 )
 
 enter(

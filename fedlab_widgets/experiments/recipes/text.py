@@ -5,8 +5,8 @@ from ...parts.evaluate.writing import Writing
 from ...parts.local.sgd import SGD
 from ...parts.net.transformer import CharTransformer
 from ...parts.partition.natural import Natural
-from ...parts.schedule.lockstep import Lockstep
-from ...parts.schedule.samplers import Fixed
+from ...parts.schedule.lockstep import Synchronous
+from ...parts.schedule.samplers import UniformSampler
 from ...parts.task.benchmarks.austen import Austen
 from ..experiment import Evaluation
 from .book import group
@@ -19,7 +19,7 @@ enter(
     "austen", "A small transformer learns next-character prediction from the chapters of six novels.",
     "McMahan et al. (2017)", label="Next-character prediction",
     differences="A small transformer on Austen's chapters replaces the LSTM on Shakespeare's roles.",
-    task=Austen(), net=CharTransformer(), partition=Natural(), schedule=Lockstep(sampler=Fixed(m=10)),
+    task=Austen(), net=CharTransformer(), partition=Natural(), schedule=Synchronous(sampler=UniformSampler(m=10)),
     local=SGD(lr=0.2, momentum=0.9, clip=1.0),
     evaluate=Evaluation(every=10, clients=30, readings=(Accuracy(), Writing())), rounds=60,
 )

@@ -53,7 +53,7 @@ def _present(s: Settings) -> dict[str, str]:
     for path, cls, name in s.fields_of_parts():
         label = _plain(labels.field_label(cls, name))
         own = f"{getattr(cls, 'name', '')}.{name}" in labels.table("fields").get(getattr(cls, "slot", ""), {})
-        numeric = not isinstance(s.get(path), (list, dict, str, bool)) and path != "attack.liars"
+        numeric = not isinstance(s.get(path), (list, dict, str, bool)) and path != "attack.malicious"
         if numeric and (own and " " in label or (own or " " in label) and not _is_everyday(label)):
             found[label] = "" if label in found else path   # two parts with one label are not guessed between
     return found

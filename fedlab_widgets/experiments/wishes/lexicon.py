@@ -82,7 +82,8 @@ class Lexicon:
                 self._enter(phrase, tag)
         specs: list[type[Spec]] = [Experiment, Evaluation, *parts]
         fields = [pair for cls in specs for pair in cls.model_fields.items()]
-        own = {"names": [*recipes, *(cls.name for cls in parts)], "slots": [], "fields": [name for name, _ in fields],
+        keys = [cls.name for cls in parts if cls.name not in book["everyday_keys"].split()]
+        own = {"names": [*recipes, *keys], "slots": [], "fields": [name for name, _ in fields],
                "choices": [choice for _, info in fields for choice in choices_of(info.annotation)]}
         for kind, names in own.items():
             others = [(name, phrase) for name, phrases in book[kind].items() for phrase in phrases.split()]

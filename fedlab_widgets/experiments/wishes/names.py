@@ -22,10 +22,10 @@ ALONE = ("attack", "aggregate", "encode", "fairness", "personalise")
 UNITS = {"ROUND": ["rounds"], "EPOCH": ["epochs"], "STEP": ["steps"], "WIDTH": ["hidden", "width"],
          "CLIENT": ["clients"], "LAYER": ["layers"]}
 # The part that a field brings where nothing has it.
-HOMES = {"epsilon": "privatise.gaussian", "noise_multiplier": "privatise.gaussian", "delta": "privatise.gaussian",
+HOMES = {"epsilon": "privatise.central_dp", "noise_multiplier": "privatise.central_dp", "delta": "privatise.central_dp",
          "alpha": "partition.dirichlet", "skew": "partition.by_group", "mu": "correct.proximal",
          "up": "network.access_lines", "down": "network.access_lines", "latency": "network.access_lines",
-         "levels": "encode.quantise", "rank": "encode.low_rank", "q": "sampler.poisson"}
+         "levels": "encode.quantise", "rank": "encode.low_rank", "q": "sampler.poisson_sampler"}
 PERSONAL = re.compile(r"personali|locally|local fine|then fine", re.IGNORECASE)
 BETWEEN = ("", "OF", "TO", "WITH", "UPDATE", "AMOUNT", "SLOT")   # a field and its number
 
@@ -77,7 +77,7 @@ def _meant(sentence: Sentence, word: Word) -> str | type[Part] | None:
     placed = [cls for cls in parts if cls.slot in slots]
     if "gaussian_noise" in names and not any(w.tag in ("LIE", "LIAR", "SEND") or w.text.startswith("send")
                                              for w in sentence.words):
-        return catalogue("privatise")["gaussian"]
+        return catalogue("privatise")["central_dp"]
     if word.text == "adam" and "server" in slots:
         return "fedadam"
     if word.text == "momentum" and not placed:
@@ -228,7 +228,7 @@ def _main_field(word: Word, number: Word, s: Settings) -> str | None:
     kinds = (float,) if isinstance(number.value, float) else (int, float)
     return next((path for part in parts for path, _ in s.places() if path.startswith(f"{part}.")
                  and type(s.get(path)) in kinds
-                 and not path.endswith((".clients", ".liars", ".malicious_count"))), None)
+                 and not path.endswith((".clients", ".malicious", ".malicious_count"))), None)
 
 
 def read_choices(sentence: Sentence, s: Settings) -> None:

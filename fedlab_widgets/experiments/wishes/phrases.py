@@ -236,9 +236,9 @@ def liars(s: Settings, m: Match) -> None:
     if s.get("attack") is None:
         s.suggest("attack", "sign_flip")
     if m.has("IDS"):
-        s.later(lambda: s.set("attack.liars", checked_ids(s, m)))
+        s.later(lambda: s.set("attack.malicious", checked_ids(s, m)))
     elif m.numbers:
-        share("attack.liars")(s, m)
+        share("attack.malicious")(s, m)
 
 
 def robust(s: Settings, m: Match) -> None:
@@ -261,18 +261,18 @@ def take_part(s: Settings, m: Match) -> None:
         count = max(1, round(value * s.clients)) if value else 0
         sized = [path for path in ("schedule.size", "schedule.sample", "schedule.sampler.size") if s.get(path)]
         if not sized:
-            s.suggest("sampler", "fixed")
+            s.suggest("sampler", "uniform_sampler")
         s.set([*sized, "schedule.sampler.m"][0], count)
 
     if affirmed(m).numbers[1:] == [] and not m.has("SHARE") and s.get("partition.part") == "natural":
-        s.suggest("sampler", "fixed", m=m.numbers[0])
+        s.suggest("sampler", "uniform_sampler", m=m.numbers[0])
     else:
         _of_clients(s, m, write)
 
 
 def everybody(s: Settings, m: Match) -> None:
     if m.negated:
-        s.later(lambda: s.suggest("sampler", "fixed", m=max(1, s.clients // 2)))
+        s.later(lambda: s.suggest("sampler", "uniform_sampler", m=max(1, s.clients // 2)))
     else:
         s.reset("schedule.sampler")
 
@@ -345,7 +345,7 @@ def private(s: Settings, m: Match) -> None:
     if s.get(slot) is None and m.has("LESS"):
         raise NotUnderstood
     if s.get(slot) is None:
-        s.suggest("privatise", "gaussian", **{"epsilon": epsilon} if epsilon else {})
+        s.suggest("privatise", "central_dp", **{"epsilon": epsilon} if epsilon else {})
     elif m.has("MORE", "LESS"):
         by = 2 if m.has("MORE") else 0.5
         for path, factor in ((f"{slot}.epsilon", 1 / by), (f"{slot}.noise_multiplier", by)):
@@ -371,7 +371,7 @@ def bits(s: Settings, m: Match) -> None:
         raise BadInput(f"“{m.quote}” is not allowed: give a whole number of bits from 1 to 16, or 32 or 64.")
     if count == 64:
         s.set("precision", "float64")
-    elif name := {1: "sign", 16: "float16", 32: "update"}.get(int(count)):
+    elif name := {1: "sign", 16: "float16", 32: "uncompressed"}.get(int(count)):
         if s.get("encode.part") == "quantise":   # "quantise to one bit"
             s.asked.pop("encode", None)
         part("encode", name)(s, m)
@@ -387,9 +387,9 @@ def compress(s: Settings, m: Match) -> None:
 def few_bytes(s: Settings, m: Match) -> None:
     """Half of all bytes are the model on its way down, which no codec shortens: so clients also meet half as often."""
     def write() -> None:
-        if "encode" in s.reasons and s.get("encode.part") != "update":
+        if "encode" in s.reasons and s.get("encode.part") != "uncompressed":
             return
-        if s.get("encode.part") == "update":
+        if s.get("encode.part") == "uncompressed":
             s.suggest("encode", "quantise", levels=127)
         work = "local.epochs" if s.get("local.epochs") else "local.steps"
         if {"rounds", work} & {*s.asked} or not s.get(work) or s.get("rounds") < 2:
@@ -435,7 +435,8 @@ def resize(s: Settings, m: Match) -> None:
     if m.has("LONGER", "SHORTER", "LONG"):
         path = "rounds"
     elif m.has("LIE", "LIAR"):
-        path = next((at for at in ("attack.liars", "attack.malicious_count") if type(s.get(at)) in (int, float)), None)
+        path = next((at for at in ("attack.malicious", "attack.malicious_count") if type(s.get(at)) in (int, float)),
+                    None)
     elif owners := [w for w in m.words if w.tag in ("ROUND", "EPOCH", "STEP", "CLIENT", "FIELD")]:
         path = path_of(owners[-1], s)
     else:
@@ -460,7 +461,7 @@ DEVICES: list[tuple[str, Rule]] = [
 METHODS: list[tuple[str, Rule]] = [
     ("SERVER ~ NOT (TO|UNKNOWN)* (SEE|TRAIN) ~ (UPDATE|SINGLE|CLIENT|SEND) | "
      "NOT SERVER (TO|FROM)? SEE ~ (UPDATE|SINGLE|SEND) |"
-     " HIDE ~ (SERVER|UPDATE) | UPDATE ~ HIDE | UPDATE NOT SEE ~ SERVER", part("encode", "secure_sum")),
+     " HIDE ~ (SERVER|UPDATE) | UPDATE ~ HIDE | UPDATE NOT SEE ~ SERVER", part("encode", "secure_aggregation")),
     ("NOT WITH? SERVER (?!TO? (FIELD|SEE|CURIOUS|TRAIN ~ (UPDATE|DATA)))", recipe("gossip-common-start")),
     ("(TRAIN|ALL|CLIENT) ~ ALONE (?!DATA)", recipe("local-only")),
     ("POOL | ALL DATA WITH? N (SERVER|CLIENT)", recipe("centralised")),

@@ -10,14 +10,13 @@ from typing import Any
 
 from pydantic.fields import FieldInfo
 
-from ...compat.moved_recipes import bare_recipe
 from ...core.errors import BadInput
 from ...core.spec.auto import AUTO, AUTO_NAMES, auto_fields, auto_names
 from ...core.spec.part import Part, Spec, catalogue, parts_in
 from ...core.spec.problem import PrivacyProblem, problems_of, refuse
 from ...parts.aggregate.mean import BOUNDED_MEAN
 from ...parts.local.private_sgd import PrivateSGD
-from ...parts.privatise.gaussian import Gaussian
+from ...parts.privatise.gaussian import CentralDP
 from ..changes import draft, put
 from ..conflicts import Resolution, resolutions
 from ..editing import METHOD_SLOTS, renamed, replace
@@ -33,7 +32,7 @@ from ..supplied import hidden_fields, supplied_in
 NEEDED = "the other settings need it"
 USUAL = {slot: draft(value) for slot, value in Experiment()}
 # What a new part takes over from the one before it, by its path.
-KEPT = {"partition": ("clients",), "attack": ("liars", "malicious_count")}
+KEPT = {"partition": ("clients",), "attack": ("malicious", "malicious_count")}
 CLIENT_LEVEL = re.compile(r"central|(client|user).level", re.IGNORECASE)
 
 
@@ -283,7 +282,7 @@ class Settings:
             return None
         budget = budget_of(mechanism)
         is_named = CLIENT_LEVEL.search(self.text) or any(path == "privatise" for _, path in self.named)
-        if is_named or mechanism != draft(Gaussian()) | budget:
+        if is_named or mechanism != draft(CentralDP()) | budget:
             return None
         with suppress(BadInput):
             plain = self._experiment({"privatise": None})
@@ -307,8 +306,10 @@ class Settings:
         if self.start.net.cached_backbone:   # a recipe's model could not read its photos or texts
             free = [slot for slot in free if slot != "net"]
         if "name" in self.asked:   # the method that was asked for is not given up for another's parts
-            book = bare_recipe(self.asked["name"])
-            yield {slot: getattr(book, slot) for slot in free}
+            recipe = BOOK[self.asked["name"]]
+            with suppress(BadInput):   # its method may need the standard setting
+                yield {slot: getattr(recipe.bare, slot) for slot in free}
+            yield {slot: getattr(recipe.experiment, slot) for slot in free}
             return
         free = [slot for slot in free if slot != "privatise" or self.fields[slot] is None]   # never less privacy
         for recipe in BOOK.values():

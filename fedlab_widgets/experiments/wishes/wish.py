@@ -13,7 +13,6 @@ from typing import Any, NamedTuple
 from ...core.errors import BadInput
 from ...core.language import translate
 from ...core.printing import spell_out_missing_characters
-from ...core.spec.aliases import public_field
 from ...core.spec.part import Part, parts_in
 from ..experiment import Experiment
 from ..labels import part_label, path_label, value_label
@@ -332,7 +331,7 @@ def _why(path: str, reasons: list[tuple[str, str]]) -> str:
 
 def _brief(value: Any) -> str:
     if isinstance(value, Part):
-        fields = [f"{public_field(type(value), name)}={_brief(getattr(value, name))}"
+        fields = [f"{name}={_brief(getattr(value, name))}"
                   for name, info in type(value).model_fields.items()
                   if getattr(value, name) not in (info.default, None)]
         return value.name + (f"({', '.join(fields)})" if fields else "")

@@ -6,7 +6,7 @@ from torch import Tensor
 
 from ...core.float64 import double
 from ...core.spec.part import part
-from ...core.types import Memory, Seen, View
+from ...core.types import PartState, Seen, View
 from ..probe.base import Probe, sends_updates
 
 
@@ -23,33 +23,33 @@ class AveragingError(Probe):
     """
 
     label = "LoRA averaging error"
-    when = "with net = lora"
+    when = "with net = LoRA"
     curious, reads = False, 100
 
     def remarks(self, plan: Any) -> Iterator[str]:
-        world, nothing = plan.world, f"probe = {self.name} measures nothing"
+        world, nothing = plan.world, f"probe = {self._title} measures nothing"
         if not any("lora_B" in name for name in world.layout.names):
             yield f"{nothing}: the model has no matrices A and B; set net to 'lora'"
         elif world.sent.width < world.layout.real.width:
             yield f"{nothing}: some matrices stay local; set distribute to 'broadcast'"
         elif not sends_updates(local := plan.experiment.local):
-            yield f"{nothing}: local = {local.name} sends no updates; set local to 'adam_w'"
+            yield f"{nothing}: local = {local._title} sends no updates; set local to 'adam_w'"
         elif plan.experiment.encode.sums:
             yield f"{nothing}: secure aggregation hides individual updates; set encode to 'Uncompressed'"
 
-    def learn(self, plan: Any, seen: Seen) -> Memory:
+    def learn(self, plan: Any, seen: Seen) -> PartState:
         weights = plan.experiment.aggregate.weigh(seen.cohort.sizes) * seen.cohort.weights
         if any(self.remarks(plan)) or not weights.sum():
-            return Memory()
+            return PartState()
         ends = dict(plan.world.net.named_parameters()) | plan.world.layout.views(seen.start + seen.way)
         factors = [(ends[name.replace("lora_B", "lora_A")].expand(len(b), -1, -1), b)
                    for name, b in ends.items() if "lora_B" in name]
-        return Memory(shared={"error": averaging_error(factors, weights).to(seen.way)})
+        return PartState(shared={"error": averaging_error(factors, weights).to(seen.way)})
 
-    def scores(self, known: Memory) -> dict[str, float]:
+    def scores(self, known: PartState) -> dict[str, float]:
         return {"averaging_error": float(known.shared["error"])}
 
-    def draw(self, plan: Any, round: int, known: Memory) -> dict[str, View]:
+    def draw(self, plan: Any, round: int, known: PartState) -> dict[str, View]:
         return {"averaging error": View(
             "lines", "Error of averaging A and B separately",
                      "distance of mean(B) mean(A) from the exact average mean(B "

@@ -20,7 +20,7 @@ from ...core.data.client_data import Data
 from ...core.data.model_io import call
 from ...core.errors import BadInput
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, State, View
+from ...core.types import Cohort, RunState, View
 from ...core.user_code.module_copy import copy_module
 from ..net.base import Net
 from ..net.classifier_head import classifier_head
@@ -135,14 +135,14 @@ class Adapter(FineTuning):
 
     def warm(self, module: Any, data: Data) -> None:
         if module.adapter is not None and (model := language_model(module.net)) and model.checkpointing:
-            raise BadInput(f"net.of.gradient_checkpointing = True is not supported by net = {self.name}; choose lora "
+            raise BadInput(f"net.of.gradient_checkpointing = True is not supported by net = {self._title}; choose lora "
                            "or soft_prompt, or set it to False")
         quantised = quantised_weights(module.net)
         for weight in module.net.parameters():
             weight.requires_grad_(weight not in quantised)
         self.of.warm(module.net, data)
         if not all(p.requires_grad or p in quantised for p in module.net.parameters()):
-            raise BadInput(f"net.of = {self.of.name} already has frozen weights, and {self.name} would freeze its "
+            raise BadInput(f"net.of = {self.of._title} already has frozen weights, and {self._title} would freeze its "
                            "trainable ones too; choose a plain model, such as warm_start")
         head = self._own_head(module.net, data)
         module.net.requires_grad_(False)
@@ -160,11 +160,11 @@ class Adapter(FineTuning):
         tuned = plan.world.net
         if isinstance(tuned, Tuned) and isinstance(tuned.adapter, AtLayers) and not _frozen(
                 tuned.net, tuned.adapter.shapes):
-            yield Problem(f"net = {self.name} adapts linear layers, and net.layers = {dict(self).get('layers')} "
+            yield Problem(f"net = {self._title} adapts linear layers, and net.layers = {dict(self).get('layers')} "
                           "matches only the head, so nothing else is trained",
                           "match other linear layers, or name further layers to train in net.head", "net.layers")
 
-    def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Any, state: RunState, cohort: Cohort) -> dict[str, View]:
         world, quantised = plan.world, quantised_weights(plan.world.net)
         frozen = sum(quantised.get(p, p.numel()) for p in world.net.parameters() if not p.requires_grad)
         counts = {"trained": world.layout.real.width, "sent": world.sent.width}
@@ -173,13 +173,13 @@ class Adapter(FineTuning):
             "text", "Frozen and trained weights", "frozen weights never change, so clients do not send them",
             ("frozen", *counts), (("frozen", f"{frozen:,}"), *texts))}
 
-    def pictures(self, plan: Any, state: State) -> dict[str, View]:
+    def pictures(self, plan: Any, state: RunState) -> dict[str, View]:
         """Return the adapter's own views."""
         return {}
 
 
 @torch.no_grad()
-def _losses(plan: Any, state: State) -> dict[str, View]:
+def _losses(plan: Any, state: RunState) -> dict[str, View]:
     """The loss before tuning and now, where all use one model: on text it falls while accuracy stands still."""
     world, data = plan.world, plan.world.data
     if plan.experiment.own_models or not len(data.test_y) or not isinstance(data.test_x, Tensor):
@@ -261,7 +261,7 @@ def peft_lora(net: LanguageModel, layers: list[str], rank: int, alpha: int) -> n
         task_type={"causal": "CAUSAL_LM", "classifier": "SEQ_CLS"}.get(net.kind)))
 
 
-def by_client(plan: Any, state: State, name: str, most: int = 20) -> tuple[tuple[str, ...], Tensor]:
+def by_client(plan: Any, state: RunState, name: str, most: int = 20) -> tuple[tuple[str, ...], Tensor]:
     """The names of the first clients of the panel, and a tensor [K, *shape] as each of them has it."""
     ids, world = plan.panel[:most], plan.world
     rows = plan.experiment.distribute.start(world, state, ids)

@@ -14,13 +14,13 @@ from torch.nn.functional import linear
 from ...core.messages import Message, RunInfo
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.stages import ModelState, Order, Point, RoundPart, Stage
-from ...core.types import Cohort, Memory, Table, payload_bytes
+from ...core.stages import ModelState, Point, RoundPart, Stage, StageOrder
+from ...core.types import ClientTable, Cohort, PartState, payload_bytes
 from ...core.world import World
 from ..aggregate.mean import Mean
 from ..local.adamw import AdamW
 from ..local.sgd import SGD
-from ..server.apply import Apply
+from ..server.apply import ServerSGD
 from .base import Adapter, Layers, Shapes, layers_phrase, linear_layers
 from .lora import LowRank
 
@@ -67,7 +67,7 @@ class WithResidual(LowRank):
 
 
 @part
-class ExactLora(Adapter, RoundPart):
+class ExactLoRA(Adapter, RoundPart):
     """FedEx-LoRA: LoRA whose global update is exactly the average of the clients' products B A.
 
     Maps inputs [B, *inputs] to outputs [B, K]. Clients train and upload A [rank, in] and B [out, rank] as with `LoRA`.
@@ -86,6 +86,7 @@ class ExactLora(Adapter, RoundPart):
     weights clients equally.
     """
 
+    catalogue_name = "exact_lora"
     label = "LoRA with exact aggregation"
 
     rank: int = Field(2, ge=1, le=256, description="rank of the factors that clients train")
@@ -101,21 +102,21 @@ class ExactLora(Adapter, RoundPart):
     def misfits(self, e: Experiment) -> Iterator[str]:
         plain_mean = isinstance(e.aggregate, Mean) and e.aggregate.denominator == "cohort"
         needs = [
-            (e.net == self, f"must not be wrapped in net = {e.net.name}", "use it directly"),
+            (e.net == self, f"must not be wrapped in net = {e.net._title}", "use it directly"),
             (not (e.encode.sums or e.privatise and e.privatise.central),
              "needs each client's factors, which secure aggregation and central DP hide", "remove them"),
-            (isinstance(e.local, (SGD, AdamW)) or e.local.needs_plain, f"does not support local = {e.local.name}",
+            (isinstance(e.local, (SGD, AdamW)) or e.local.needs_plain, f"does not support local = {e.local._title}",
              "set local to 'adam_w' or 'sgd'"),
-            (e.schedule.in_step, f"needs synchronous rounds, not schedule = {e.schedule.name}",
-             "set schedule to 'lockstep'"),
+            (e.schedule.in_step, f"needs synchronous rounds, not schedule = {e.schedule._title}",
+             "set schedule to 'Synchronous'"),
             (not e.own_models, "needs one global model", "set distribute to 'broadcast' and personalise to None"),
             (plain_mean, "needs the mean over the participants", "set aggregate to 'mean' with denominator 'cohort'"),
-            (e.server == Apply(), "needs the mean to be applied unchanged", "set server to 'apply' with lr 1"),
+            (e.server == ServerSGD(), "needs the mean to be applied unchanged", "set server to 'ServerSGD' with lr 1"),
         ]
         for met, problem, fix in needs:
             if not met:
-                yield Problem(f"net = {self.name} {problem}",
-                              f"{fix}, or use net = lora with freeze_a, which is also exact")
+                yield Problem(f"net = {self._title} {problem}",
+                              f"{fix}, or use net = LoRA with freeze_a, which is also exact")
 
     def remarks(self, plan: Plan) -> Iterator[str]:
         yield from super().remarks(plan)
@@ -131,9 +132,9 @@ class ExactLora(Adapter, RoundPart):
         yield Message(RESIDUAL, "down", "the residual of averaging LoRA's factors", self._expected, exact=False)
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
-        yield Stage(Point.COHORT, self._download, Order.LAST, init=_initial_state)
-        yield Stage(Point.CONTRIBUTION, _collect, Order.LAST)
-        yield Stage(Point.MODEL, self._add_residual, Order.FIRST)
+        yield Stage(Point.COHORT, self._download, StageOrder.LAST, init=_initial_state)
+        yield Stage(Point.CONTRIBUTION, _collect, StageOrder.LAST)
+        yield Stage(Point.MODEL, self._add_residual, StageOrder.FIRST)
 
     def _bytes(self, world: World, missing: int) -> int:
         """The download of a client that lacks so many ranks. After a truncation it can repeat that itself."""
@@ -189,10 +190,10 @@ def _shapes(world: World) -> list[tuple[int, int]]:
     return list(adapter.shapes.values())
 
 
-def _initial_state(plan: Plan) -> Memory:
+def _initial_state(plan: Plan) -> PartState:
     """How many ranks the rounds have added to the residual, and how many of them each client has."""
     none = torch.zeros(1, dtype=torch.int64)
-    return Memory({"ranks": Table(plan.world.clients, none)}, {"server ranks": none.clone()})
+    return PartState({"ranks": ClientTable(plan.world.clients, none)}, {"server ranks": none.clone()})
 
 
 def _collect(updates: Tensor, ctx: RoundContext) -> Tensor:

@@ -47,7 +47,7 @@ class FineTuning(Net):
 
     @model_validator(mode="after")
     def _as_saved(self, info: ValidationInfo) -> Self:
-        """A spec from before `Change.FROZEN_BACKBONES` has no such field, and trained no head."""
+        """A spec from before version 0.8 has no such field, and trained no head."""
         if isinstance(info.context, SavedSpec) and self._finds_head and "head" not in self.model_fields_set:
             vars(self)["head"] = ()
         return self
@@ -55,7 +55,7 @@ class FineTuning(Net):
     def _own_head(self, net: nn.Module, data: Data) -> list[nn.Parameter]:
         if self.head and language_model(net):
             raise BadInput(
-                f"net.head = {self.head} is not supported with net.of = {self.of.name}, whose new layers are always "
+                f"net.head = {self.head} is not supported with net.of = {self.of._title}, whose new layers are always "
                 "trained; set it to None"
             )
         if self._finds_head:

@@ -23,7 +23,7 @@ class LowRank(AtLayers):
 
 
 @part
-class Lora(Adapter):
+class LoRA(Adapter):
     """LoRA: a frozen model whose linear layers each learn a low-rank update B A.
 
     Maps inputs [B, *inputs] to outputs [B, K]. A layer W x becomes W x + (alpha / rank) B A x, with A [rank, in]
@@ -35,6 +35,7 @@ class Lora(Adapter):
     (Kuang et al., 2024); frozen A as in Sun et al. (2024). There is no dropout.
     """
 
+    catalogue_name = "lora"
     label = "LoRA"
 
     rank: int = Field(2, ge=1, le=256,

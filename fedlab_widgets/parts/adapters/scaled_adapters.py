@@ -10,7 +10,7 @@ from ...core.data.client_data import Data
 from ...core.errors import BadInput
 from ...core.notes import PrivacyNote
 from ...core.spec.part import part
-from ...core.types import State, View
+from ...core.types import RunState, View
 from ...core.user_code.module_copy import copy_module
 from ..net.warm_start import WarmStart
 from .base import Adapter, AtLayers, Layers, Shapes, Tuned, by_client, layers_phrase, linear_layers
@@ -86,14 +86,14 @@ class ScaledAdapters(Adapter):
         yield from super().remarks(plan)
         public = plan.world.public
         if len(public.group.cpu().unique()) < 2:
-            yield (f"net = {self.name} has one source, because all public samples are in one group; choose data with "
+            yield (f"net = {self._title} has one source, because all public samples are in one group; choose data with "
                    "groups, or partition=distorted for images")
         if plan.ledger is not None or plan.experiment.local.protected_unit:
             yield PrivacyNote(
-                f"net = {self.name} trains its sources on {len(public.y):,} public samples, which are not covered "
+                f"net = {self._title} trains its sources on {len(public.y):,} public samples, which are not covered "
                 "by epsilon")
 
-    def pictures(self, plan: Any, state: State) -> dict[str, View]:
+    def pictures(self, plan: Any, state: RunState) -> dict[str, View]:
         found = [by_client(plan, state, name, 3) for name in plan.world.layout.names if "adapter.scales" in name]
         if not found:
             return {}

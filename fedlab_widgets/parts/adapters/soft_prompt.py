@@ -54,11 +54,11 @@ class SoftPrompt(Adapter):
         if isinstance(net, Decoder):
             return Prompt(self.length, net.token.embedding_dim)
         if not isinstance(net, LanguageModel):
-            raise BadInput(f"net.of = {self.of.name} is not a transformer, so it cannot take a prompt; choose "
+            raise BadInput(f"net.of = {self.of._title} is not a transformer, so it cannot take a prompt; choose "
                            "austen_transformer or hugging_face, or net=lora")
         # With a prompt, transformers takes a decoder's class scores from the last position, even if that is padding.
         if net.kind == "classifier" and hasattr(net.model, "score"):
-            raise BadInput(f"net = {self.name} cannot classify texts with a decoder such as "
+            raise BadInput(f"net = {self._title} cannot classify texts with a decoder such as "
                            f"{net.model.config.model_type}; choose an encoder such as BERT, or net=lora")
         return None
 

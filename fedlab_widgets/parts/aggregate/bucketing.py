@@ -49,7 +49,7 @@ class Bucketing(Before):
     def problems_with_data(self, plan):
         buckets = self.left(int(byzantine_tolerance.coming(plan)[0] + 1e-9))
         if hasattr(self.then, "room") and buckets < byzantine_tolerance.needs(self.then):
-            yield Problem(f"aggregate: bucketing gives {buckets} buckets per round, but then = {self.then.name} with "
+            yield Problem(f"aggregate: bucketing gives {buckets} buckets per round, but then = {self.then._title} with "
                           f"f = {self.then.f} requires at least {byzantine_tolerance.needs(self.then)}",
                           f"reduce size (currently {self.size}) or then.f, or sample more clients")
 

@@ -38,8 +38,8 @@ def small(rule: Any, count: int) -> str | None:
     """The warning for a round with `count` updates; None if they are enough."""
     if count >= needs(rule):
         return None
-    return (f"{rule.name} with f = {rule.f} requires at least {needs(rule)} client updates, but received {count}; f is "
-            f"reduced to {fits(rule, count)} in this round")
+    return (f"{rule._title} with f = {rule.f} requires at least {needs(rule)} client updates, but received {count}; f "
+            f"is reduced to {fits(rule, count)} in this round")
 
 
 def lacking(rule: Any, plan: Plan) -> Iterator[Problem]:
@@ -50,8 +50,8 @@ def lacking(rule: Any, plan: Plan) -> Iterator[Problem]:
     fix, changes = "sample more clients, or choose another aggregator", []
     if most >= 0:
         fix, changes = f"set f to {most}, or sample more clients", [{".f": most}]
-    yield Problem(f"aggregate: {rule.name} with f = {rule.f} requires at least {needs(rule)} client updates per round "
-                  f"({rule.room[0]}f + {rule.room[1]}), but expects only {updates:g}", fix,
+    yield Problem(f"aggregate: {rule._title} with f = {rule.f} requires at least {needs(rule)} client updates per "
+                  f"round ({rule.room[0]}f + {rule.room[1]}), but expects only {updates:g}", fix,
                   "partition.clients schedule", changes)
 
 
@@ -65,15 +65,15 @@ def exceeded(rule: Any, plan: Plan) -> Iterator[Problem]:
         changes = [{".f": best}]
     if best >= attackers - 1e-9:
         fix = f"set f to {best}"
-    yield Problem(f"{rule.name} with f = {rule.f} may fail, since {attackers:g} of {updates:g} clients per round are "
-                  "expected to be malicious", fix, "attack.liars", changes)
+    yield Problem(f"{rule._title} with f = {rule.f} may fail, since {attackers:g} of {updates:g} clients per round are "
+                  "expected to be malicious", fix, "attack.malicious", changes)
 
 
 def half(rule: Any, plan: Plan) -> Iterator[str]:
     """The warning if no honest majority is expected."""
     updates, attackers = coming(plan)
     if attackers and 2 * attackers >= updates - 1e-9:
-        yield (f"{rule.name} requires an honest majority, but {attackers:g} of {updates:g} clients per round are "
+        yield (f"{rule._title} requires an honest majority, but {attackers:g} of {updates:g} clients per round are "
                "expected to be malicious, so it may fail")
 
 

@@ -2,7 +2,7 @@ import torch
 from pydantic import Field
 
 from ...core.spec.part import part
-from ...core.types import Memory
+from ...core.types import PartState
 from ..shared_scenarios import defence
 from . import byzantine_tolerance, row_math
 from .base import Aggregate
@@ -35,7 +35,7 @@ class CentredClipping(Aggregate):
     steps: int = Field(1, ge=1, le=100, description="clipping iterations per round")
 
     def init(self, world, space):
-        return Memory(shared={"last": torch.zeros(space.width, dtype=world.dtype, device=world.device)})
+        return PartState(shared={"last": torch.zeros(space.width, dtype=world.dtype, device=world.device)})
 
     def combine(self, world, total, weights, expected, cohort, mine):
         away, v = row_math.gathered(total), 0
@@ -45,7 +45,7 @@ class CentredClipping(Aggregate):
             lengths = row_math.norms(away)
             scale = row_math.shrink(lengths, row_math.middle(lengths) if self.tau is None else self.tau)
             move = scale.to(away) @ away / len(away)
-        return v + move, Memory(shared={"last": v + move})
+        return v + move, PartState(shared={"last": v + move})
 
     def remarks(self, plan):
         return byzantine_tolerance.half(self, plan)

@@ -22,8 +22,8 @@ from ...core.random.rng import seeded
 from ...core.round_state import RoundContext
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.stages import Order, Point, Stage
-from ...core.types import Cohort, Memory, Space
+from ...core.stages import Point, Stage, StageOrder
+from ...core.types import Cohort, PartState, UpdateLayout
 from ...core.world import World, seed_of
 from .base import Aggregate
 
@@ -67,14 +67,14 @@ class FlowerStrategy(FlowerObject, Aggregate):
     def weigh(self, sizes: Tensor) -> Tensor:
         return sizes.double()
 
-    def init(self, world: World, space: Space) -> Memory:
-        return Memory(shared={STATE: torch.zeros(0, dtype=torch.uint8)})
+    def init(self, world: World, space: UpdateLayout) -> PartState:
+        return PartState(shared={STATE: torch.zeros(0, dtype=torch.uint8)})
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
-        yield Stage(Point.COHORT, self._configure, Order.FIRST, dp_safe=True)   # it only leaves clients out
+        yield Stage(Point.COHORT, self._configure, StageOrder.FIRST, dp_safe=True)   # it only leaves clients out
         if _sends_loss(e):
             yield Stage(Point.UPDATE, _send_loss)
-        yield Stage(Point.SUM, self._aggregate, Order.LAST, dp_safe=True)       # of what the clients have released
+        yield Stage(Point.SUM, self._aggregate, StageOrder.LAST, dp_safe=True)       # of what the clients have released
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         if _sends_loss(e):
@@ -89,7 +89,7 @@ class FlowerStrategy(FlowerObject, Aggregate):
                           "pass it as aggregate itself")
         if e.distribute.keeps_models or e.local.sends_answers:
             yield Problem(f"aggregate = {self.title} computes one global model from the clients' weights, which "
-                          f"distribute = {e.distribute.name} with local = {e.local.name} does not have",
+                          f"distribute = {e.distribute._title} with local = {e.local._title} does not have",
                           "use the defaults of both", "distribute local")
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
@@ -160,7 +160,7 @@ class FlowerStrategy(FlowerObject, Aggregate):
         stored, unsaved = strategy_state.dumped(session.strategy, self.value, session.warned)
         if unsaved:
             _warn_once(ctx, session, self._unsaved(unsaved))
-        ctx.state.update(Memory(shared={STATE: stored}))
+        ctx.state.update(PartState(shared={STATE: stored}))
         _SESSIONS[stored] = session
 
     def _unsaved(self, attribute: str) -> str:

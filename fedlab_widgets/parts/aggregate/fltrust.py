@@ -32,7 +32,7 @@ class FLTrust(Aggregate):
     needs_one_model = "compares every update with that of one trusted client"
     scenario = defence(
         "Most clients are malicious, and the mean learns nothing. FLTrust follows one trusted client, so its accuracy "
-        "rises.", shared={"partition": "fl.iid", "attack.scale": 1.0, "attack.liars": (4, 5, 6, 7, 8, 9)})
+        "rises.", shared={"partition": "fl.iid", "attack.scale": 1.0, "attack.malicious": (4, 5, 6, 7, 8, 9)})
 
     trusted: int = Field(0, ge=0, description="ID of the trusted client whose update is the reference")
 

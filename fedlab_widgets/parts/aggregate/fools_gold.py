@@ -4,10 +4,10 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
-from ...core.client_table import Table
+from ...core.client_table import ClientTable
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Memory
+from ...core.types import PartState
 from . import row_math
 from .base import Aggregate
 
@@ -42,13 +42,13 @@ class FoolsGold(Aggregate):
 
     def init(self, world, space):
         zero = torch.zeros(space.width, dtype=world.dtype, device=world.device)
-        return Memory(own={"sent": Table(world.clients, zero)})
+        return PartState(own={"sent": ClientTable(world.clients, zero)})
 
     def combine(self, world, total, weights, expected, cohort, mine):
         x = row_math.gathered(total)
         sent = mine.own["sent"] + x
         weight = trust(sent, self.kappa)   # the largest is 1, unless all are 0
-        return weight.to(x) / weight.sum().clamp(min=1).to(x) @ x, Memory(own={"sent": sent})
+        return weight.to(x) / weight.sum().clamp(min=1).to(x) @ x, PartState(own={"sent": sent})
 
     def warning(self, count):
         return "FoolsGold received only one update, which is used unchanged" if count == 1 else None

@@ -2,7 +2,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from functools import partial
 from itertools import accumulate, pairwise
 from math import prod
 from typing import TYPE_CHECKING, ClassVar, Literal
@@ -14,21 +13,21 @@ from torch import Tensor
 from ...core.data.headline import PEERS_ON_TEST_SET, Headline
 from ...core.federation import MAX_CLIENTS, MAX_EDGES, Federation, described
 from ...core.float64 import double
-from ...core.messages import Message
+from ...core.messages import CLIENT_MODEL, UPDATE, Message, RunInfo, itemised
 from ...core.notes import Note
 from ...core.random import seeds
 from ...core.spec.part import part, slot
 from ...core.spec.problem import Problem
 from ...core.stages import Point, Stage
-from ...core.types import Cohort, Combined, Memory, Table, View
+from ...core.types import AggregationResult, ClientTable, Cohort, PartState, View
 from ...core.world import World
-from ..server.apply import Apply
+from ..server.apply import ServerSGD
 from ..topology.base import Topology, among, mixing, pieces
 from ..topology.regular import Regular
-from . import traffic, whole_models
 from .base import Aggregate
 
 if TYPE_CHECKING:
+    from ...core.round_state import RoundContext
     from ...experiments.experiment import Experiment
 
 SHOWN = 64
@@ -68,6 +67,7 @@ class Gossip(Aggregate):
     returns_rows = True
     of_models = True
     heeds_scores: ClassVar[bool] = True   # whether links may be those that clients choose by scores
+    _has_exact_forecast: ClassVar[bool] = True   # of `_forwarded_bytes`
 
     topology: slot(Topology) = Field(Regular(), description="communication graph between clients")
     keep: float | None = Field(
@@ -82,11 +82,11 @@ class Gossip(Aggregate):
         if self.topology.learns:
             scores = torch.zeros(world.clients, dtype=torch.float64)
             known |= {"scores": scores, "heard": scores.bool()}
-        return Memory({name: Table(world.clients, fill) for name, fill in known.items()},
+        return PartState({name: ClientTable(world.clients, fill) for name, fill in known.items()},
                       {"variance": torch.ones(2, dtype=world.dtype)})
 
     def combine(self, world, total, weights, expected, cohort, mine):
-        models, sent, known = torch.cat(total), None, Memory()
+        models, sent, known = torch.cat(total), None, PartState()
         if self.topology.learns:
             edges, known = self._chosen(world, models, cohort, mine.own["scores"])
             sent = torch.bincount(edges[0], minlength=len(models))
@@ -101,16 +101,16 @@ class Gossip(Aggregate):
         fixed = not (self.topology.changes or self.topology.learns) and world.clients <= MAX_CLIENTS
         return None if fixed else cohort.ids[edges]
 
-    def _chosen(self, world: World, models: Tensor, cohort: Cohort, scores: Tensor) -> tuple[Tensor, Memory]:
+    def _chosen(self, world: World, models: Tensor, cohort: Cohort, scores: Tensor) -> tuple[Tensor, PartState]:
         """Links [2, E] that the clients of the cohort chose by their scores [C, N], and what they remember of it."""
         ids = cohort.ids
         edges = self.topology.choose(scores[:, ids], world.keys("topology", cohort.round, ids))
         judged = self.topology.judge(scores[:, ids], edges, models - begun(world))
         heard = torch.zeros_like(scores, dtype=torch.bool).index_put((edges[1], ids[edges[0]]), torch.tensor(True))
-        return edges, Memory({"scores": scores.index_copy(1, ids, judged), "heard": heard})
+        return edges, PartState({"scores": scores.index_copy(1, ids, judged), "heard": heard})
 
-    def _mixed(self, world: World, models: Tensor, mine: Memory, mix: Tensor,
-               others: Tensor) -> tuple[Combined, Memory]:
+    def _mixed(self, world: World, models: Tensor, mine: PartState, mix: Tensor,
+               others: Tensor) -> tuple[AggregationResult, PartState]:
         """What becomes of models [C, D]: `mix` [C, C] is what each client takes of each, `others` without its own."""
         mixed, where = mix @ models, spans(world)
         before, after = (variances(rows, where) for rows in (models, mixed))
@@ -119,14 +119,27 @@ class Gossip(Aggregate):
             mixed = stretched(mixed, where, due)
         told = torch.stack([share(v, mix @ before).mean() for v in (after, due)]).nan_to_num(1.0).cpu()
         public = mine.own["public"] if self.topology.changes else models
-        return Combined(mixed.mean(0), mixed), Memory({"public": public}, {"variance": told})
+        return AggregationResult(mixed.mean(0), mixed), PartState({"public": public}, {"variance": told})
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
-        yield from whole_models.stages(reference="public")
-        yield Stage(Point.AGGREGATE, partial(traffic.record, self))
+        yield from super().stages(e)
+        yield Stage(Point.AGGREGATE, self._record_traffic)
+
+    def _record_traffic(self, blocks: dict[str, Tensor], ctx: RoundContext) -> dict[str, Tensor]:
+        """What `combine` has returned takes precedence."""
+        log, ids = ctx.transfers, ctx.cohort.ids
+        if UPDATE not in log.copies:
+            log.copies[UPDATE] = self._degrees(ctx.world, ctx.round)[ids]
+        log.record_default(CLIENT_MODEL, itemised(ids, self._forwarded_bytes(ctx.world)))
+        return blocks
 
     def messages(self, e: Experiment) -> Iterator[Message]:
-        return traffic.messages(self, peer=True)
+        def uploads(run: RunInfo) -> float:
+            return run.participants * run.update_bytes * float(self._degrees(run.plan.world, 1).double().mean())
+
+        yield Message(UPDATE, expected=uploads, peer=True)
+        yield Message(CLIENT_MODEL, "down", peer=True, exact=self._has_exact_forecast,
+                      expected=lambda run: run.participants * self._forwarded_bytes(run.plan.world))
 
     def describe_federation(self, federation: Federation, e: Experiment, eligible: Sequence[int]) -> Federation:
         known = 1 < len(eligible) <= federation.count <= MAX_CLIENTS and not self.topology.learns
@@ -137,10 +150,11 @@ class Gossip(Aggregate):
         ids = set(federation.ids)
         return replace(federation, form="peers", edges=[*filter(ids.issuperset, pairs)] or ())
 
-    def links(self, world, round, ids):
-        return torch.bincount(self._edges(world, round)[0], minlength=world.clients)[ids]
+    def _degrees(self, world: World, round: int) -> Tensor:
+        """The number of peers [N] that each client sends its update to."""
+        return torch.bincount(self._edges(world, round)[0], minlength=world.clients)
 
-    def sends_back(self, world):
+    def _forwarded_bytes(self, world: World) -> int:
         return 0   # what a client receives is counted where it is sent
 
     def _edges(self, world: World, round: int) -> Tensor:
@@ -153,38 +167,39 @@ class Gossip(Aggregate):
 
     def misfits(self, e):
         if not e.distribute.takes_rows:
-            yield Problem(f"aggregate = {self.name} keeps one model per client, but distribute = {e.distribute.name} "
-                          "starts all clients from the same model", "set distribute to 'own_models'", "distribute")
-        if e.server != Apply():
-            yield Problem(f"aggregate = {self.name} has no server, so server = {e.server.name} would change a model "
-                          "that no client uses", "set server to 'apply' with lr = 1", "server")
+            yield Problem(f"aggregate = {self._title} keeps one model per client, but distribute = "
+                          f"{e.distribute._title} starts all clients from the same model",
+                          "set distribute to 'own_models'", "distribute")
+        if e.server != ServerSGD():
+            yield Problem(f"aggregate = {self._title} has no server, so server = {e.server._title} would change a "
+                          "model that no client uses", "set server to 'ServerSGD' with lr = 1", "server")
 
     def problems_with_data(self, plan):
         clients = len(plan.world.eligible)
         if clients < 2:
-            yield Problem(f"aggregate = {self.name} needs neighbours, but only one client participates",
+            yield Problem(f"aggregate = {self._title} needs neighbours, but only one client participates",
                           "use at least 2 clients")
         elif unfit := [*self.topology.unfit(clients)]:
             yield from unfit
         if plan.space.width != plan.world.sent.width:
             more = ", ".join(block.name for block in plan.space.blocks[1:])
-            yield Problem(f"aggregate = {self.name} mixes only models, but local = {plan.experiment.local.name} also "
-                          f"sends {more} for a server to average", "remove the correction that sends it", "local")
+            yield Problem(f"aggregate = {self._title} mixes only models, but local = {plan.experiment.local._title} "
+                          f"also sends {more} for a server to average", "remove the correction that sends it", "local")
 
     def remarks(self, plan):
         e, clients = plan.experiment, len(plan.world.eligible)
         if not self.topology.changes:
             edges = self.topology.edges(clients, 1, plan.world.keys("topology", 0, 0))
             if (count := pieces(edges, clients)) > 1:
-                yield (f"aggregate.topology = {self.topology.name} splits {clients} clients into {count} disconnected "
-                       "components; add more links")
+                yield (f"aggregate.topology = {self.topology._title} splits {clients} clients into {count} "
+                       "disconnected components; add more links")
         if e.attack is not None and self.variance != "as mixed":
             yield ("gossip's variance correction preserves the magnitude of a large poisoned update instead of "
                    f"diluting it; set aggregate.variance (currently {self.variance!r}) to 'as mixed', or expect "
                    "malicious clients to have more influence")
         if e.encode.tag == "fewer entries" and getattr(e.distribute, "begin", "") == "independent":
             yield Note(
-                f"neighbours fill in the coordinates that encode = {e.encode.name} drops from the first models with "
+                f"neighbours fill in the coordinates that encode = {e.encode._title} drops from the first models with "
                 "those of the model drawn from the run's seed, so initialisations are not fully independent")
 
     def views(self, plan, state, cohort):

@@ -39,7 +39,7 @@ class MajoritySign(Aggregate):
 
     def misfits(self, e):
         if any(c.equal_weights for c in e.local.corrections):
-            yield Problem("aggregate = majority_sign takes steps of a fixed size, but local.correct relies on the "
+            yield Problem("aggregate = MajoritySign takes steps of a fixed size, but local.correct relies on the "
                           "mean of the updates", "remove the correction, or set aggregate to 'mean'", "local.correct")
 
     def remarks(self, plan):

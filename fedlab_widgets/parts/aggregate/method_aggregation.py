@@ -11,7 +11,7 @@ from torch import Tensor
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.stages import Order, Point, Stage
+from ...core.stages import Point, Stage, StageOrder
 from .aggregation_function import apply_rule
 from .base import Aggregate
 
@@ -59,7 +59,7 @@ class MethodAggregation(Aggregate):
     def stages(self, e: Experiment) -> Iterator[Stage]:
         # The method is looked up in the round. A copy in a field would miss edits of its settings.
         if _has_hook(e):
-            yield Stage(Point.SUM, _with_hook, Order.LAST)
+            yield Stage(Point.SUM, _with_hook, StageOrder.LAST)
 
     def finish(self, total: Any, weights: Tensor, expected: float) -> Tensor:
         call = total if isinstance(total, _Call) else _Call(total, _mean, self.name)
@@ -68,14 +68,14 @@ class MethodAggregation(Aggregate):
     def misfits(self, e: Experiment) -> Iterator[Problem]:
         if _has_hook(e) and e.aggregate != self:
             yield Problem(
-                f"aggregate = {e.aggregate.name} cannot call the hook of a method",
+                f"aggregate = {e.aggregate._title} cannot call the hook of a method",
                 "give it a function rule(updates, weights) instead",
             )
 
     def remarks(self, plan: Plan) -> Iterator[Problem]:
         if not _has_hook(plan.experiment):
             yield Problem(
-                f"aggregate = {self.name} has no effect, because the method has no hook `aggregate`",
+                f"aggregate = {self._title} has no effect, because the method has no hook `aggregate`",
                 "set aggregate to 'mean'",
             )
 

@@ -95,4 +95,6 @@ class Before(Aggregate):
 
 def knows_clients(rule: Aggregate) -> str:
     """The name of the rule, this one or one it hands on to, that must know whose each row is; "" if none must."""
-    return rule.name if getattr(rule, "by_client", False) else knows_clients(rule.then) if hasattr(rule, "then") else ""
+    if getattr(rule, "by_client", False):
+        return rule._title
+    return knows_clients(rule.then) if hasattr(rule, "then") else ""

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import torch
 from torch import Tensor
 
-from ...core.stages import Order, Point, Stage
+from ...core.stages import Point, Stage, StageOrder
 
 if TYPE_CHECKING:
     from ...core.round_state import RoundContext
@@ -36,6 +36,6 @@ def stages(reference: str) -> Iterator[Stage]:
     def update(blocks: dict[str, Tensor], ctx: RoundContext) -> dict[str, Tensor]:
         return blocks | {"update": blocks["update"] - ctx.world.sent.take(ctx.run_state.model)}
 
-    yield Stage(Point.UPDATE, difference, Order.FIRST, reads=(reference,))
-    yield Stage(Point.CONTRIBUTION, models, Order.LAST)
-    yield Stage(Point.AGGREGATE, update, Order.FIRST)
+    yield Stage(Point.UPDATE, difference, StageOrder.FIRST, reads=(reference,))
+    yield Stage(Point.CONTRIBUTION, models, StageOrder.LAST)
+    yield Stage(Point.AGGREGATE, update, StageOrder.FIRST)

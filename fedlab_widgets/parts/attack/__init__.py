@@ -1,4 +1,4 @@
-"""What liars do; `access` says what they must be able to see or change for it."""
+"""What malicious clients do."""
 
 from ..folders import parts_of
 

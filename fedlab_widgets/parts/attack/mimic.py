@@ -3,7 +3,7 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ...core.stages import Point, Stage, Upload
-from ...core.types import Memory
+from ...core.types import PartState
 from ..aggregate.row_math import finite, products
 from .colluding import Colluding
 
@@ -28,7 +28,7 @@ class Mimic(Colluding):
     def stages(self, e):
         if self.keep_victim:   # attackers act before the server clips, so privacy is unaffected
             yield Stage(Point.RECEIVE, self._copy_victim, dp_safe=True,
-                        init=lambda plan: Memory(shared={"victim": torch.tensor(-1)}))
+                        init=lambda plan: PartState(shared={"victim": torch.tensor(-1)}))
 
     def _copy_victim(self, uploads, ctx):
         ids, received = ctx.cohort.ids, [upload.updates for upload in uploads]

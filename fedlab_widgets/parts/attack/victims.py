@@ -8,13 +8,13 @@ from typing import Any
 from torch import Tensor
 
 from ...core.data.headline import Headline
-from ...core.types import State
+from ...core.types import RunState
 
 BATCH = 256
 TEST_ACCURACY = Headline("accuracy", "Test accuracy", scale="percent")
 
 
-def honest_models(plan: Any, state: State) -> Iterator[Tensor]:
+def honest_models(plan: Any, state: RunState) -> Iterator[Tensor]:
     """The global model [1, P] or, where clients keep their own, the honest evaluation clients' in chunks [K, P]."""
     e, honest = plan.experiment, plan.panel[~plan.lying(plan.panel)]
     if not e.own_models:

@@ -21,5 +21,5 @@ def mean_weight(ctx: RoundContext) -> float:
 def privacy_misfits(e: Experiment, state: str) -> Iterator[Problem]:
     """Central privacy hides the sums that unequal weights need."""
     if not e.aggregate.equal_weights and e.privatise is not None and e.privatise.central:
-        yield Problem(f"privatise = {e.privatise.name} releases only the weighted sum, in which {state} would be "
+        yield Problem(f"privatise = {e.privatise._title} releases only the weighted sum, in which {state} would be "
                       "weighted twice", "set aggregate.weights to 'uniform'", "privatise aggregate.weights")

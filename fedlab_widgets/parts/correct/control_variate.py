@@ -4,7 +4,7 @@ from pydantic import Field
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.stages import Point, Stage
-from ...core.types import Block, Memory, Table
+from ...core.types import Block, ClientTable, PartState
 from ..aggregate.mean import Mean
 from ..no_effect import single_client, single_step
 from .base import Correct
@@ -48,7 +48,7 @@ class ControlVariate(Correct):
 
     def misfits(self, e):
         if self.weighted and not isinstance(e.aggregate, Mean):
-            yield Problem("local.correct = ControlVariate with weighted = True needs aggregate = mean",
+            yield Problem("local.correct = ControlVariate with weighted = True needs aggregate = Mean",
                           "choose that, or set weighted to False", "aggregate")
         elif self.weighted is not False:
             yield from privacy_misfits(e, "weighted control variates")
@@ -73,7 +73,7 @@ class ControlVariate(Correct):
 
     def init(self, world):
         zero = torch.zeros(world.sent.width, dtype=world.dtype, device=world.device)
-        return Memory(own={"c": Table(world.clients, zero)}, shared={"c": zero})
+        return PartState(own={"c": ClientTable(world.clients, zero)}, shared={"c": zero})
 
     def affine(self, world, start, mine):
         return 0.0, world.sent.put(mine.shared["c"] - mine.own["c"])
@@ -84,11 +84,11 @@ class ControlVariate(Correct):
         return {"control": change}, {"c": mine.own["c"] + change}
 
     def fold(self, world, value, memory, share):
-        return Memory(memory.own, {"c": memory.shared["c"] + share * value["control"]})
+        return PartState(memory.own, {"c": memory.shared["c"] + share * value["control"]})
 
     def remarks(self, plan):
         yield from single_client(self, plan)
-        if plan.participation.rate == 1 and plan.experiment.encode.name == "update":   # they then cancel in the mean
+        if plan.participation.rate == 1 and plan.experiment.encode.name == "uncompressed":   # they cancel in the mean
             yield from single_step(self, plan)
 
     def phrase(self):

@@ -2,8 +2,8 @@ import torch
 from pydantic import Field
 
 from ...core.spec.part import part
-from ...core.stages import Order, Point, Stage
-from ...core.types import Memory, Table
+from ...core.stages import Point, Stage, StageOrder
+from ...core.types import ClientTable, PartState
 from .base import Correct
 from .client_weights import mean_weight, privacy_misfits
 
@@ -41,7 +41,7 @@ class DynamicRegulariser(Correct):
         if e.aggregate.equal_weights:
             return
         if not e.encode.sums:
-            yield Stage(Point.CONTRIBUTION, self._add_weighted, Order.OBSERVE)
+            yield Stage(Point.CONTRIBUTION, self._add_weighted, StageOrder.OBSERVE)
         yield Stage(Point.AGGREGATE, self._weighted_mean)
 
     def _add_weighted(self, updates, ctx):
@@ -60,7 +60,7 @@ class DynamicRegulariser(Correct):
 
     def init(self, world):
         zero = torch.zeros(world.sent.width, dtype=world.dtype, device=world.device)
-        return Memory(own={"h": Table(world.clients, zero)}, shared={"server_u": zero})
+        return PartState(own={"h": ClientTable(world.clients, zero)}, shared={"server_u": zero})
 
     def affine(self, world, start, mine):
         return self.alpha, world.sent.put(mine.own["h"]).add_(start, alpha=self.alpha).neg_()
@@ -72,7 +72,7 @@ class DynamicRegulariser(Correct):
         return value | {"update": value["update"] + self._sum(memory, value, share)}
 
     def fold(self, world, value, memory, share):
-        return Memory(memory.own, {"server_u": self._sum(memory, value, share)})
+        return PartState(memory.own, {"server_u": self._sum(memory, value, share)})
 
     def _sum(self, memory, value, share):
         """u, which is to be -1 / alpha times the mean of all h_i, and these know of no weights."""

@@ -9,7 +9,7 @@ from torch import Tensor
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.text import listed
-from ...core.types import Memory
+from ...core.types import PartState
 from ...core.world import World
 from ..no_effect import switched_off
 from .base import ExtraLoss
@@ -38,7 +38,7 @@ class L1Penalty(ExtraLoss):
                                     description="names of the tensors to penalise, with * as a wildcard: \"mask.*\"")
 
     def batch(self, world: World, w: Tensor, x: Tensor, y: Tensor, share: Tensor, start: Tensor,
-              mine: Memory) -> Tensor:
+              mine: PartState) -> Tensor:
         pulled = world.layout.columns(self.layers)
         return pulled.put(self.strength * pulled.take(w).sign())
 

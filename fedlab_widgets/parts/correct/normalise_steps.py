@@ -43,17 +43,18 @@ class NormaliseSteps(Correct):
     def misfits(self, e):
         if Kind.COUNTS not in e.encode.takes:
             yield Problem("local.correct = NormaliseSteps sends each client's sum of learning rates, which encode = "
-                          f"{e.encode.name} would distort", "set encode to 'update'", "encode")
+                          f"{e.encode._title} would distort", "set encode to 'Uncompressed'", "encode")
         if e.aggregate.heeds_lengths:
             yield Problem("local.correct = NormaliseSteps sends normalised updates, but aggregate = "
-                          f"{e.aggregate.name} depends on update norms", "set aggregate to 'mean' or 'median'",
+                          f"{e.aggregate._title} depends on update norms", "set aggregate to 'mean' or 'median'",
                           "aggregate")
         if any(isinstance(c, DynamicRegulariser) for c in e.local.corrections):
             yield Problem("local.correct = NormaliseSteps sends normalised updates, but DynamicRegulariser needs "
                           "unnormalised ones", "remove one of them")
         if e.privatise is not None:
             yield Problem("local.correct = NormaliseSteps sends a normalisation factor with the update, and privatise "
-                          f"= {e.privatise.name} would clip and noise both together", "remove one of them", "privatise")
+                          f"= {e.privatise._title} would clip and noise both together", "remove one of them",
+                          "privatise")
 
     def remarks(self, plan):
         stragglers = dict(plan.experiment.local.optimiser_in_force).get("stragglers")

@@ -67,10 +67,10 @@ class Prototypes(fl.Correct):
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
         models = plan.feature_worlds
         if plan.world.data.kind != "classification" or plan.world.data.y.is_floating_point():
-            yield fl.Problem("local.correct = prototypes needs one class label per sample",
+            yield fl.Problem("local.correct = Prototypes needs one class label per sample",
                              "choose a classification task")
         elif not all(_trial(world).requires_grad for world in models):
-            yield fl.Problem("local.correct = prototypes needs a hidden layer that is trained, in every model",
+            yield fl.Problem("local.correct = Prototypes needs a hidden layer that is trained, in every model",
                              "choose a model such as mlp or cnn")
 
     def example(self) -> dict[str, Any]:

@@ -29,14 +29,15 @@ class SharpnessAware(fl.Correct):
 
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
         if next(iter(e.local.corrections), self) != self:
-            yield fl.Problem("local.correct = sharpness_aware replaces the gradient that earlier corrections changed",
+            yield fl.Problem("local.correct = SharpnessAware replaces the gradient that earlier corrections changed",
                              "put it first")
         if e.local.needs_plain:
-            yield fl.Problem(f"local.correct = sharpness_aware would drop the loss of local = {e.local.name}",
+            yield fl.Problem(f"local.correct = SharpnessAware would drop the loss of local = {type(e.local).__name__}",
                              "remove one", "local")
         for f in e.fairness:
             if fl.implements(f, "penalty"):
-                yield fl.Problem(f"local.correct = sharpness_aware would drop the penalty of fairness = {f.name}",
+                yield fl.Problem("local.correct = SharpnessAware would drop the penalty of fairness = "
+                                 f"{type(f).__name__}",
                                  "remove one", "fairness")
 
     def phrase(self) -> str:

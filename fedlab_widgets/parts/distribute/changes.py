@@ -9,14 +9,14 @@ import torch
 from ...core.messages import MODEL, Message, RunInfo, for_sampled
 from ...core.spec.part import part
 from ...core.types import Cohort, payload_bytes
-from .metered import Metered
+from .base import Distribute
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
 
 @part
-class Changes(Metered):
+class Changes(Distribute):
     """Send clients only the part of the global model that changed in the last round.
 
     All clients start from the global model [P]. They download all of it in the first round, and afterwards only the
@@ -30,7 +30,7 @@ class Changes(Metered):
     """
 
     label = "Changes only"
-    when = "with local = streaming, which updates one fragment of the model at a time"
+    when = "with local = Streaming, which updates one fragment of the model at a time"
     certain = False   # `price` is that of the whole model: an upper bound
 
     def aimed_metric(self) -> str:
@@ -50,7 +50,7 @@ class Changes(Metered):
     def downloads(self, plan, state, cohort):
         world, local = plan.world, plan.experiment.local
         moved = None
-        if state.round and local.in_turn:
+        if state.round and local._trains_in_turn:
             moved = local.travels(world, replace(state, round=state.round - 1))
         return for_sampled(cohort, payload_bytes((moved or world.sent).width, world.dtype))
 

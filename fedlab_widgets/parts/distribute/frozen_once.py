@@ -9,9 +9,9 @@ from torch import Tensor
 
 from ...core.messages import MODEL, Message, for_sampled
 from ...core.spec.part import part
-from ...core.types import Cohort, Memory, State, Table
+from ...core.types import ClientTable, Cohort, PartState, RunState
 from ...core.world import World
-from .metered import Metered
+from .base import Distribute
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
@@ -25,7 +25,7 @@ def frozen_bytes(world: World) -> int:
 
 
 @part
-class FrozenOnce(Metered):
+class FrozenOnce(Distribute):
     """Send the trainable parameters in every round, and the frozen ones only when a client first participates.
 
     All clients start from the global model [P]. A client downloads the frozen weights whenever it is sampled until it
@@ -43,29 +43,29 @@ class FrozenOnce(Metered):
     def aimed_metric(self) -> str:
         return "download_mb"
 
-    def init(self, world: World, shared: dict[str, Tensor]) -> Memory:
-        return Memory({"seen": Table(world.clients, torch.zeros(1, dtype=torch.float64))})
+    def init(self, world: World, shared: dict[str, Tensor]) -> PartState:
+        return PartState({"seen": ClientTable(world.clients, torch.zeros(1, dtype=torch.float64))})
 
-    def start(self, world: World, state: State, ids: Tensor) -> Tensor:
+    def start(self, world: World, state: RunState, ids: Tensor) -> Tensor:
         return state.model.expand(len(ids), -1)
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield Message(MODEL, "down", "the global model, and once its frozen weights",
-                      expected=lambda run: run.invited * self.expected(run.plan, run.update_bytes))
+                      expected=lambda run: run.invited * self._mean_download(run.plan, run.update_bytes))
 
-    def expected(self, plan: Plan, sent: float) -> float:
+    def _mean_download(self, plan: Plan, sent: float) -> float:
         world = plan.world
         # A client pays whenever it is asked until it has reported once.
         missed = max(0.0, 1 - plan.participants / len(world.eligible))
         return self.price(world) + frozen_bytes(world) * sum(missed ** r for r in range(world.rounds)) / world.rounds
 
-    def downloads(self, plan: Plan, state: State, cohort: Cohort) -> int:
+    def downloads(self, plan: Plan, state: RunState, cohort: Cohort) -> int:
         new = (state.memory["distribute"].own["seen"].gather(cohort.sampled) == 0).flatten()
         return for_sampled(replace(cohort, ids=cohort.sampled), self.price(plan.world), new * frozen_bytes(plan.world))
 
-    def end_round(self, world: World, state: State, ids: Tensor, model: Tensor, rows: Tensor | None,
-                  shared: dict[str, Tensor], sent: Tensor) -> tuple[None, Memory]:
-        return None, Memory({"seen": torch.ones(len(ids), 1, dtype=torch.float64)})
+    def end_round(self, world: World, state: RunState, ids: Tensor, model: Tensor, rows: Tensor | None,
+                  shared: dict[str, Tensor], sent: Tensor) -> tuple[None, PartState]:
+        return None, PartState({"seen": torch.ones(len(ids), 1, dtype=torch.float64)})
 
     def phrase(self) -> str:
         return "clients started from the global model, whose frozen weights each received once,"

@@ -10,7 +10,7 @@ from .base import Distribute
 
 
 @part
-class KeepLayers(Distribute):
+class LocalLayers(Distribute):
     """Keep some layers local: each client has its own copy, which is never transmitted or averaged.
 
     A client's weights [P] combine the global model's shared layers with its own local layers, which equal the initial
@@ -48,7 +48,7 @@ class KeepLayers(Distribute):
         codec, plain = plan.experiment.encode, type(plan.experiment).model_fields["encode"].default
         if not plan.space.width and codec != plain:
             yield no_effect(codec, "when all layers stay local: a codec applies only to the update",
-                            "set encode to 'update'", {"encode": plain})
+                            "set encode to 'Uncompressed'", {"encode": plain})
         idle = (1 - plan.participation.rate) ** plan.experiment.rounds
         if not self.shares_weights and plan.world.clients > 1 and idle > 0.1:
             yield Problem(f"about {idle:.0%} of the clients are never sampled, and are scored with an untrained model",

@@ -5,8 +5,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...core.spec.part import part
-from ...core.stages import ModelState, Order, Point, Stage
-from ...core.types import Memory, Table
+from ...core.stages import ModelState, Point, Stage, StageOrder
+from ...core.types import ClientTable, PartState
 from .base import Distribute
 
 if TYPE_CHECKING:
@@ -31,10 +31,10 @@ class LastSent(Distribute):
     when = "for asynchronous training, where each client continues from the model that it last received"
 
     def own(self, world, model, fresh):
-        return Table(world.clients, model)
+        return ClientTable(world.clients, model)
 
     def init(self, world, shared):
-        return Memory({name: Table(world.clients, value) for name, value in shared.items()})
+        return PartState({name: ClientTable(world.clients, value) for name, value in shared.items()})
 
     def start(self, world, state, ids):
         return state.own.gather(ids)
@@ -43,14 +43,14 @@ class LastSent(Distribute):
         def as_last_sent(start: ModelState, ctx: RoundContext) -> ModelState:
             return start._replace(state=replace(start.state, shared=ctx.state.memory.of(ctx.cohort.ids).own))
 
-        yield Stage(Point.START, as_last_sent, Order.FIRST)
+        yield Stage(Point.START, as_last_sent, StageOrder.FIRST)
 
     def kept_at_client(self, world, end):
         return None
 
     def end_round(self, world, state, ids, model, rows, shared, sent):
         known = {n: value.expand(len(ids), *value.shape) for n, value in shared.items()}
-        return model.expand(len(ids), -1), Memory(known)
+        return model.expand(len(ids), -1), PartState(known)
 
     def phrase(self):
         return "clients started from the model that they had last received"

@@ -5,12 +5,12 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Memory, Table
-from .metered import Metered
+from ...core.types import ClientTable, PartState
+from .base import Distribute
 
 
 @part
-class OwnModels(Metered):
+class OwnModels(Distribute):
     """Give every client its own model, which the aggregator's result for that client replaces after each round.
 
     Each client starts from its own weights [P]; an absent client keeps them. With `begin="common"` all clients have the
@@ -32,13 +32,13 @@ class OwnModels(Metered):
 
     def misfits(self, e):
         if not e.aggregate.may_return_rows:
-            yield Problem("distribute = own_models gives each client its own model, but aggregate = "
-                          f"{e.aggregate.name} produces one update for all",
+            yield Problem("distribute = OwnModels gives each client its own model, but aggregate = "
+                          f"{e.aggregate._title} produces one update for all",
                           "set distribute to 'broadcast', or choose an aggregator that returns per-client results",
                           "aggregate")
 
     def own(self, world, model, fresh):
-        table = Table(world.clients, model)
+        table = ClientTable(world.clients, model)
         if self.begin == "independent":
             ids = torch.arange(world.clients)
             table.scatter(ids, torch.stack([fresh(i) for i in ids.tolist()]))
@@ -51,7 +51,7 @@ class OwnModels(Metered):
         return None
 
     def end_round(self, world, state, ids, model, rows, shared, sent):
-        return rows, Memory()
+        return rows, PartState()
 
     def price(self, world):
         return 0

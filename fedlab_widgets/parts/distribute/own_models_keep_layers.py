@@ -9,16 +9,16 @@ from torch import Tensor
 from ...core.layout import Layout
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Memory, State, Table
+from ...core.types import ClientTable, PartState, RunState
 from ...core.world import World
-from .metered import Metered
+from .base import Distribute
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
 
 @part
-class OwnModelsKeepLayers(Metered):
+class OwnModelsKeepLayers(Distribute):
     """Give every client its own model and keep some of its layers local, combining `OwnModels` and `LocalLayers`.
 
     A client's weights [P] combine its local layers, as last trained, with the other layers as the aggregator returned
@@ -40,30 +40,30 @@ class OwnModelsKeepLayers(Metered):
 
     def misfits(self, e: Experiment) -> Iterator[str]:
         if not e.aggregate.may_return_rows:
-            yield Problem("distribute = own_models_keep_layers gives each client its own model, but aggregate = "
-                          f"{e.aggregate.name} produces one update for all",
-                          "set distribute to 'keep_layers', or choose an aggregator that returns per-client results",
+            yield Problem("distribute = OwnModelsKeepLayers gives each client its own model, but aggregate = "
+                          f"{e.aggregate._title} produces one update for all",
+                          "set distribute to 'LocalLayers', or choose an aggregator that returns per-client results",
                           "aggregate")
         elif hasattr(e.aggregate, "topology"):
-            yield Problem(f"aggregate = {e.aggregate.name} mixes whole models, but distribute = "
-                          "own_models_keep_layers keeps some layers local", "set distribute to 'own_models'",
+            yield Problem(f"aggregate = {e.aggregate._title} mixes whole models, but distribute = "
+                          "OwnModelsKeepLayers keeps some layers local", "set distribute to 'own_models'",
                           "aggregate")
 
     def kept(self, layout: Layout) -> tuple[str, ...]:
         return self.layers
 
-    def init(self, world: World, shared: dict[str, Tensor]) -> Memory:
+    def init(self, world: World, shared: dict[str, Tensor]) -> PartState:
         first = world.sent.take(world.layout.flatten(world.net, world.dtype, world.device))
-        return Memory({"given back": Table(world.clients, first)})
+        return PartState({"given back": ClientTable(world.clients, first)})
 
-    def start(self, world: World, state: State, ids: Tensor) -> Tensor:
+    def start(self, world: World, state: RunState, ids: Tensor) -> Tensor:
         kept, given = world.layout.columns(self.layers), state.memory["distribute"].own["given back"]
         assert state.own is not None
         return kept.put(state.own.gather(ids), into=world.sent.put(given.gather(ids)))
 
-    def end_round(self, world: World, state: State, ids: Tensor, model: Tensor, rows: Tensor | None,
-                  shared: dict[str, Tensor], sent: Tensor) -> tuple[None, Memory]:
-        return None, Memory() if rows is None else Memory({"given back": world.sent.take(rows)})
+    def end_round(self, world: World, state: RunState, ids: Tensor, model: Tensor, rows: Tensor | None,
+                  shared: dict[str, Tensor], sent: Tensor) -> tuple[None, PartState]:
+        return None, PartState() if rows is None else PartState({"given back": world.sent.take(rows)})
 
     def price(self, world: World) -> int:
         return 0

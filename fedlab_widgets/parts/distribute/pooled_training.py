@@ -7,11 +7,11 @@ from typing import Any, ClassVar
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from .keep_layers import KeepLayers
+from .keep_layers import LocalLayers
 
 
 @part
-class PooledTraining(KeepLayers):
+class PooledTraining(LocalLayers):
     """Train one model on the pooled samples of all clients, and transmit nothing. `fl.Centralised` uses it.
 
     The experiment wraps its partition in `Pooled` for as long as it has this part. The single client starts each round

@@ -10,7 +10,7 @@ from .bit_packing import bytes_for, packed, unpacked
 
 
 @part
-class Drive(Encode):
+class DRIVE(Encode):
     """Quantise to one bit per coordinate after a random rotation (DRIVE).
 
     Each block of the update [D] is split into pieces of p coordinates, where p is a power of two; zero padding gives D'
@@ -38,7 +38,7 @@ class Drive(Encode):
     def _pieces(self, width: int) -> tuple[int, int]:
         """How many pieces of a block, and their entries.
 
-        >>> Drive()._pieces(1500), Drive()._pieces(3)
+        >>> DRIVE()._pieces(1500), DRIVE()._pieces(3)
         ((2, 1024), (1, 8))
         """
         size = min(1 << self.log2_piece, max(8, 1 << (width - 1).bit_length()))   # at least a byte of bits

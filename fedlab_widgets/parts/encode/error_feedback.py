@@ -3,15 +3,15 @@
 import torch
 from torch import Tensor
 
-from ...core.types import Memory, Table
+from ...core.types import ClientTable, PartState
 
 
-def residual(world, space) -> Memory:
+def residual(world, space) -> PartState:
     """An empty residual [D] for every client, own "residual" [N, D]."""
-    return Memory(own={"residual": Table(world.clients, torch.zeros(space.width, dtype=world.dtype,
+    return PartState(own={"residual": ClientTable(world.clients, torch.zeros(space.width, dtype=world.dtype,
                                                                     device=world.device))})
 
 
-def kept(rows: Tensor, arrived: Tensor, mine: Memory) -> Memory:
+def kept(rows: Tensor, arrived: Tensor, mine: PartState) -> PartState:
     """The memory after rows [C, D], the old residual included, of which `arrived` [C, D] is what the server decodes."""
-    return Memory(mine.own | {"residual": rows - arrived}, mine.shared)
+    return PartState(mine.own | {"residual": rows - arrived}, mine.shared)

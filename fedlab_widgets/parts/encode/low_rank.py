@@ -3,7 +3,7 @@ from pydantic import Field
 
 from ...core.random import seeds
 from ...core.spec.part import part
-from ...core.types import VALUES, Memory, Table
+from ...core.types import VALUES, ClientTable, PartState
 from ..no_effect import no_saving
 from ..shared_scenarios import lossy_compression
 from .base import Encode
@@ -51,12 +51,12 @@ class LowRank(Encode):
         return found
 
     def init(self, world, space):
-        mine = residual(world, space) if self.feedback else Memory()
+        mine = residual(world, space) if self.feedback else PartState()
         wide = sum(m for _, _, m in self.matrices(space)) * self.rank
         if not wide:
             return mine
         basis = seeds.normals(world.keys("encode basis", 0, 0), wide).to(world.device, world.dtype)
-        return mine | Memory({"basis": Table(world.clients, basis)})
+        return mine | PartState({"basis": ClientTable(world.clients, basis)})
 
     def wire(self, space, dtype):
         found = self.matrices(space)
@@ -79,7 +79,7 @@ class LowRank(Encode):
         arrays = {"left": torch.cat(left, 1), "right": torch.cat(right, 1),
                   "rest": torch.cat([*rest, rows[:, done:]], 1)}
         if len(left) > 1:
-            mine = Memory(mine.own | {"basis": arrays["right"]}, mine.shared)
+            mine = PartState(mine.own | {"basis": arrays["right"]}, mine.shared)
         return arrays, kept(rows, self.decode(arrays, space), mine) if self.feedback else mine
 
     def decode(self, arrays, space):

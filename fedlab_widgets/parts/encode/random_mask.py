@@ -3,7 +3,7 @@ from pydantic import Field
 
 from ...core.random import seeds
 from ...core.spec.part import part
-from ...core.types import VALUES, Memory
+from ...core.types import VALUES, PartState
 from ..no_effect import no_saving
 from ..shared_scenarios import lossy_compression
 from .base import Encode
@@ -41,7 +41,7 @@ class RandomMask(Encode):
         return min(width, max(1, round(self.fraction * width)))
 
     def init(self, world, space):
-        return residual(world, space) if self.feedback else Memory()
+        return residual(world, space) if self.feedback else PartState()
 
     def wire(self, space, dtype):
         return {"seed": (1, torch.int64), "values": (self.kept(space.width), dtype)}

@@ -12,25 +12,25 @@ from torch import Tensor
 
 from ...core.messages import Message, TransferLog, for_sampled
 from ...core.secret_sharing import SIZE
-from ...core.stages import Order, Point, Stage, Upload
+from ...core.stages import Point, Stage, StageOrder, Upload
 from ...core.types import Cohort, Payload
 from .secure_protocol import Session, degree, unsigned
 
 if TYPE_CHECKING:
     from ...core.round_state import RoundContext
-    from .secure_sum import SecureSum
+    from .secure_sum import SecureAggregation
 
 KEYS, TAG = 2 * 32, 16   # bytes of two public keys, and of what guards an encrypted message
 KEYS_UP, KEYS_DOWN = "keys and shares", "neighbours' keys and shares"
 
 
-def stages(codec: SecureSum) -> Iterator[Stage]:
-    yield Stage(Point.UPDATE, partial(_scale, codec), Order.LAST, dp_safe=True)
-    yield Stage(Point.SEND, partial(_mask, codec), Order.LAST, dp_safe=True)
-    yield Stage(Point.RECEIVE, partial(_unmask, codec), Order.LAST, dp_safe=True)
+def stages(codec: SecureAggregation) -> Iterator[Stage]:
+    yield Stage(Point.UPDATE, partial(_scale, codec), StageOrder.LAST, dp_safe=True)
+    yield Stage(Point.SEND, partial(_mask, codec), StageOrder.LAST, dp_safe=True)
+    yield Stage(Point.RECEIVE, partial(_unmask, codec), StageOrder.LAST, dp_safe=True)
 
 
-def messages(codec: SecureSum) -> Iterator[Message]:
+def messages(codec: SecureAggregation) -> Iterator[Message]:
     yield Message(KEYS_UP, "up", "public keys, and secret shares of the masks", public=True,
                   expected=lambda run: key_bytes(codec.neighbours, run.invited, run.participants)[0])
     yield Message(KEYS_DOWN, "down", "the neighbours' public keys and encrypted shares", public=True,
@@ -46,14 +46,14 @@ def key_bytes(neighbours: int, invited: float, participants: float) -> tuple[flo
             invited * near * (KEYS + sealed) + participants * -(-near // 8))   # and which neighbours took part
 
 
-def record_keys(codec: SecureSum, cohort: Cohort, log: TransferLog) -> None:
+def record_keys(codec: SecureAggregation, cohort: Cohort, log: TransferLog) -> None:
     """Count the keys and shares of one masked sum."""
     setups, with_one = (key_bytes(codec.neighbours, cohort.invited, participants) for participants in (0, 1))
     for kind, setup, more in zip((KEYS_UP, KEYS_DOWN), setups, with_one, strict=True):
         log.record(kind, for_sampled(cohort, int(setup) // max(cohort.invited, 1), int(more - setup)))
 
 
-def _scale(codec: SecureSum, updates: Tensor, ctx: RoundContext) -> Tensor:
+def _scale(codec: SecureAggregation, updates: Tensor, ctx: RoundContext) -> Tensor:
     """The updates times their aggregation weights. Raises FloatingPointError if their sum could overflow."""
     e, cohort = ctx.plan.experiment, ctx.cohort
     updates = updates * (e.aggregate.weigh(cohort.sizes) * cohort.weights / _largest_weight(ctx)).to(updates)[:, None]
@@ -71,12 +71,12 @@ def _scale(codec: SecureSum, updates: Tensor, ctx: RoundContext) -> Tensor:
     return updates
 
 
-def _mask(codec: SecureSum, payload: Payload, ctx: RoundContext) -> Payload:
+def _mask(codec: SecureAggregation, payload: Payload, ctx: RoundContext) -> Payload:
     masked = _session(codec, ctx).masked(payload.tensors["sum"], ctx.cohort.ids)
     return replace(payload, tensors=payload.tensors | {"sum": masked})
 
 
-def _unmask(codec: SecureSum, uploads: Iterator[Upload], ctx: RoundContext) -> Iterator[Upload]:
+def _unmask(codec: SecureAggregation, uploads: Iterator[Upload], ctx: RoundContext) -> Iterator[Upload]:
     """One upload, the weighted sum of all updates; none if too few clients are left to open it."""
     cohort, mechanism, total = ctx.cohort, ctx.plan.experiment.privatise, None
     record_keys(codec, cohort, ctx.transfers)
@@ -111,7 +111,7 @@ def _rotation(ctx: RoundContext) -> Tensor:
     return ctx.world.keys("rotation", ctx.round, 0)
 
 
-def _session(codec: SecureSum, ctx: RoundContext) -> Session:
+def _session(codec: SecureAggregation, ctx: RoundContext) -> Session:
     assert ctx.cohort.asked is not None   # synchronous schedules provide it
     return Session(ctx.world, ctx.round, ctx.cohort.asked, codec.neighbours)
 

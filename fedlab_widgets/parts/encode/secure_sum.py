@@ -17,10 +17,9 @@ from ...core.spec.problem import Problem
 from ...core.spec.scenario import Scenario
 from ...core.stages import Stage
 from ...core.text import listed
-from ...core.types import VALUES, Memory, Space
+from ...core.types import VALUES, PartState, UpdateLayout
 from ..contributions import side_messages
 from ..local.base import Local
-from ..privatise.base import Privatise
 from ..shared_scenarios import DIGITS
 from . import secure_aggregation
 from .base import Encode
@@ -33,7 +32,7 @@ TYPES = {16: torch.int16, 32: torch.int32}
 
 
 @part
-class SecureSum(Encode):
+class SecureAggregation(Encode):
     """Secure aggregation: hide each update under masks that cancel in the sum, so the server learns only the sum.
 
     Updates [C, D] are converted to fixed point with `bits` bits, of which `fraction` are fractional. Each client adds,
@@ -70,15 +69,16 @@ class SecureSum(Encode):
         """The number of fractional bits."""
         return self.bits * 5 // 8 if self.fraction is None else self.fraction
 
-    def wire(self, space: Space, dtype: torch.dtype) -> dict[str, tuple[int, torch.dtype]]:
+    def wire(self, space: UpdateLayout, dtype: torch.dtype) -> dict[str, tuple[int, torch.dtype]]:
         return {"sum": (space.width, TYPES[self.bits]), "type": (0, dtype)}
 
-    def encode(self, rows: Tensor, space: Space, keys: Tensor, mine: Memory) -> tuple[dict[str, Tensor], Memory]:
+    def encode(self, rows: Tensor, space: UpdateLayout, keys: Tensor, mine: PartState) -> tuple[dict[str, Tensor],
+                                                                                                PartState]:
         most = 2 ** (self.bits - 1) - 2 ** max(self.bits - 25, 0)   # the largest that float32 has below an overflow
         whole = (rows * 2**self.point).round_().clamp_(-most, most)
         return {"sum": whole.to(TYPES[self.bits]), "type": rows[:, :0]}, mine
 
-    def decode(self, arrays: dict[str, Tensor], space: Space) -> Tensor:
+    def decode(self, arrays: dict[str, Tensor], space: UpdateLayout) -> Tensor:
         return (double(arrays["sum"]) * 2.0**-self.point).to(arrays["type"])
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
@@ -104,36 +104,38 @@ class SecureSum(Encode):
         if self.point > self.bits - 4:
             yield Problem(f"encode.fraction = {self.point} leaves too few integer bits with encode.bits = {self.bits}",
                           f"set it to {self.bits - 4} or less", "encode.fraction encode.bits")
-        server = "the server sees only the sum with encode = secure_sum, and "
+        server = "the server sees only the sum with encode = SecureAggregation, and "
         if not e.aggregate.folds or e.aggregate.of_models:
-            yield Problem(f"{server}aggregate = {e.aggregate.name} needs individual updates", "set aggregate to 'mean'",
+            yield Problem(f"{server}aggregate = {e.aggregate._title} needs individual updates",
+                          "set aggregate to 'mean'",
                           "aggregate")
         if not e.schedule.in_step:
-            yield Problem(f"{server}with schedule = {e.schedule.name} updates arrive asynchronously",
-                          "set schedule to 'lockstep'", "schedule")
+            yield Problem(f"{server}with schedule = {e.schedule._title} updates arrive asynchronously",
+                          "set schedule to 'Synchronous'", "schedule")
         if e.attack is not None and e.attack.needs_all:
-            yield Problem(f"{server}attack = {e.attack.name} needs to see other clients' updates",
+            yield Problem(f"{server}attack = {e.attack._title} needs to see other clients' updates",
                           "choose another attack", "attack")
         if type(e.local).replay is not Local.replay:
-            yield Problem(f"{server}local = {e.local.name} needs the server to reconstruct each client's update",
+            yield Problem(f"{server}local = {e.local._title} needs the server to reconstruct each client's update",
                           "set local to 'sgd'", "local")
-        if e.privatise is not None and type(e.privatise).count is not Privatise.count:
-            yield Problem(f"{server}privatise = {e.privatise.name} counts the clipped updates",
-                          "set privatise to 'gaussian'", "privatise")
+        if e.privatise is not None and e.privatise._reads_updates:
+            yield Problem(f"{server}privatise = {e.privatise._title} counts the clipped updates",
+                          "set privatise to 'CentralDP'", "privatise")
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:
         e, clients = plan.experiment, len(plan.world.eligible)
         if clients < 2:
-            yield Problem("encode = secure_sum needs at least two clients, since the sum of one client is its update",
-                          "add clients, or set encode to 'update'")
+            yield Problem("encode = SecureAggregation needs at least two clients, since the sum of one client is its "
+                          "update",
+                          "add clients, or set encode to 'Uncompressed'")
         if not plan.space.width:
-            yield Problem(f"encode = secure_sum has nothing to hide: with distribute = {e.distribute.name} no layer "
-                          "is transmitted", "set encode to 'update'", "distribute")
+            yield Problem(f"encode = SecureAggregation has nothing to hide: with distribute = {e.distribute._title} no "
+                          "layer is transmitted", "set encode to 'Uncompressed'", "distribute")
         adapted = {block.name for each in e.local.corrections if each.follows_weights
                    for block in each.blocks(plan.world)}
         if any(block.name not in adapted for block in plan.meant.blocks[1:]) and not e.aggregate.equal_weights:
-            yield Problem(f"encode = secure_sum computes one weighted sum, but local = {e.local.name} also needs an "
-                          "unweighted one", "set aggregate.weights to 'uniform'", "local aggregate.weights")
+            yield Problem(f"encode = SecureAggregation computes one weighted sum, but local = {e.local._title} also "
+                          "needs an unweighted one", "set aggregate.weights to 'uniform'", "local aggregate.weights")
 
     def remarks(self, plan: Any) -> Iterator[str]:
         privatise = plan.experiment.privatise

@@ -2,7 +2,7 @@ import torch
 from pydantic import Field
 
 from ...core.spec.part import part
-from ...core.types import VALUES, Memory
+from ...core.types import VALUES, PartState
 from ..shared_scenarios import compression
 from .base import Encode
 from .bit_packing import bytes_for, packed, unpacked
@@ -34,7 +34,7 @@ class Sign(Encode):
     feedback: bool = Field(True, description="error feedback: add the quantisation error to the client's next update")
 
     def init(self, world, space):
-        return residual(world, space) if self.feedback else Memory()
+        return residual(world, space) if self.feedback else PartState()
 
     def wire(self, space, dtype):
         return {"signs": (bytes_for(space.width, 1), torch.uint8), "scale": (len(space.blocks), dtype)}

@@ -6,7 +6,7 @@ from torch import Tensor
 
 from ...core.random import noise
 from ...core.spec.part import part
-from ...core.types import VALUES, Memory, Space
+from ...core.types import VALUES, PartState, UpdateLayout
 from ..shared_scenarios import compression
 from .base import Encode
 
@@ -39,10 +39,11 @@ class Ternary(Encode):
         None, gt=0, le=1000,
         description="clip coordinates at this multiple of their layer's root mean square; no clipping if empty")
 
-    def wire(self, space: Space, dtype: torch.dtype) -> dict[str, tuple[int, torch.dtype]]:
+    def wire(self, space: UpdateLayout, dtype: torch.dtype) -> dict[str, tuple[int, torch.dtype]]:
         return {"codes": (-(-space.width // len(PLACES)), torch.uint8), "scale": (len(_layers(space)), dtype)}
 
-    def encode(self, rows: Tensor, space: Space, keys: Tensor, mine: Memory) -> tuple[dict[str, Tensor], Memory]:
+    def encode(self, rows: Tensor, space: UpdateLayout, keys: Tensor, mine: PartState) -> tuple[dict[str, Tensor],
+                                                                                                PartState]:
         layers = rows.split(_layers(space), dim=1)
         if self.clip is not None:
             bounds = [self.clip * layer.square().mean(1, keepdim=True).sqrt() for layer in layers]
@@ -54,7 +55,7 @@ class Ternary(Encode):
         digits = torch.nn.functional.pad(codes, (0, -space.width % len(PLACES))).unflatten(1, (-1, len(PLACES)))
         return {"codes": (digits * digits.new_tensor(PLACES)).sum(2).to(torch.uint8), "scale": scale}, mine
 
-    def decode(self, arrays: dict[str, Tensor], space: Space) -> Tensor:
+    def decode(self, arrays: dict[str, Tensor], space: UpdateLayout) -> Tensor:
         raw, scale = arrays["codes"].to(torch.int32), arrays["scale"]
         digits = (raw[:, :, None] // raw.new_tensor(PLACES) % 3).flatten(1)[:, :space.width]
         return torch.where(digits == 2, -1, digits).to(scale.dtype) * _spread(scale, space)
@@ -65,12 +66,12 @@ class Ternary(Encode):
                 "(after TernGrad, Wen et al., 2017)")
 
 
-def _layers(space: Space) -> list[int]:
+def _layers(space: UpdateLayout) -> list[int]:
     """How many columns each layer takes."""
     return [width for block in space.blocks for width in block.sizes]
 
 
-def _spread(scale: Tensor, space: Space) -> Tensor:
+def _spread(scale: Tensor, space: UpdateLayout) -> Tensor:
     """One number a layer -> beside every column [C, D]."""
     widths = torch.tensor(_layers(space), device=scale.device)
     return scale.repeat_interleave(widths, 1, output_size=space.width)

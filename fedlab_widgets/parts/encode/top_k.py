@@ -6,7 +6,7 @@ from torch import Tensor
 from ...core.kernels import kernel
 from ...core.spec.part import part
 from ...core.spec.plain_version import plain_version
-from ...core.types import VALUES, Memory, Table
+from ...core.types import VALUES, ClientTable, PartState
 from ..no_effect import no_saving
 from ..shared_scenarios import compression
 from .base import Encode
@@ -46,9 +46,9 @@ class TopK(Encode):
 
     def init(self, world, space):
         if not self.feedback:
-            return Memory()
+            return PartState()
         zero = torch.zeros(space.width, dtype=world.dtype, device=world.device)
-        return Memory(own={"residual": Table(world.clients, zero)})
+        return PartState(own={"residual": ClientTable(world.clients, zero)})
 
     def wire(self, space, dtype):
         k = sum(self.kept(b.width) for b in space.blocks)
@@ -65,7 +65,7 @@ class TopK(Encode):
         places = torch.cat(places, dim=1)
         arrays = {"places": places.to(torch.int32), "values": rows.gather(1, places)}
         if self.feedback:
-            mine = Memory({"residual": rows.scatter_(1, places, 0.0)}, mine.shared)
+            mine = PartState({"residual": rows.scatter_(1, places, 0.0)}, mine.shared)
         return arrays, mine
 
     def decode(self, arrays, space):

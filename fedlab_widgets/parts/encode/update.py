@@ -3,7 +3,7 @@ from .base import Encode
 
 
 @part
-class Update(Encode):
+class Uncompressed(Encode):
     """Send the update uncompressed.
 
     The update [D] is sent losslessly in the run's precision: 4D bytes per client in float32.

@@ -46,11 +46,12 @@ class TextMetrics(fl.Evaluate):
 
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
         if plan.world.data.kind != "language" or not decodes(plan.world.net) or not token_source(plan.world.data):
-            yield fl.Problem(f"evaluate.readings = {self.name} needs a causal Hugging Face model on a language task",
+            yield fl.Problem(f"evaluate.readings = {type(self).__name__} needs a causal Hugging Face model on a "
+                             "language task",
                              "use fl.from_texts and net=fl.HuggingFace(path=...), or remove it",
                              "evaluate.readings task net")
         elif not find_spec("torchmetrics"):
-            yield fl.Problem(f"evaluate.readings = {self.name} needs torchmetrics",
+            yield fl.Problem(f"evaluate.readings = {type(self).__name__} needs torchmetrics",
                              "run pip install '.[text-metrics]' in a checkout, or remove it", "evaluate.readings")
 
     def figures(self, plan: fl.Plan, state: fl.RunState) -> dict[str, float]:

@@ -40,7 +40,7 @@ class Writing(Evaluate):
     def problems_with_data(self, plan):
         if context_of(plan.world.net) is None:
             yield Problem("evaluate.readings = writing needs a language model, but task = "
-                          f"{plan.experiment.task.name} with net = {plan.experiment.net.name} is not one",
+                          f"{plan.experiment.task._title} with net = {plan.experiment.net._title} is not one",
                           "choose task=austen and net=char_transformer, or remove it", "evaluate.readings task net")
 
     def views(self, plan, state, cohort):

@@ -7,7 +7,7 @@ from torch import Tensor
 
 from ...core.notes import Note
 from ...core.spec.part import part
-from ...core.types import Memory, Table
+from ...core.types import ClientTable, PartState
 from ...core.world import World
 from ..no_effect import single_client, switched_off
 from ..shared_scenarios import client_fairness
@@ -40,18 +40,18 @@ class AFL(ClientLoss):
 
     rate: float = Field(0.1, ge=0, le=10, description="learning rate of the client weights")
 
-    def init(self, world: World) -> Memory:
-        factor = Table(world.clients, torch.ones(1, dtype=torch.float64))   # lambda over the share
+    def init(self, world: World) -> PartState:
+        factor = ClientTable(world.clients, torch.ones(1, dtype=torch.float64))   # lambda over the share
         damped = {"server decay": torch.tensor(0.5, dtype=torch.float64)} if world.privacy_unit == "sample" else {}
-        return Memory({"factor": factor}, damped)
+        return PartState({"factor": factor}, damped)
 
-    def due(self, losses: Tensor, shares: Tensor, mine: Memory) -> tuple[Tensor, Memory]:
+    def due(self, losses: Tensor, shares: Tensor, mine: PartState) -> tuple[Tensor, PartState]:
         before = shares * mine.own["factor"][:, 0]
         if "server decay" in mine.shared:
             before = before.lerp(shares, float(mine.shared["server decay"]))
         due = onto_simplex((before + self.rate * losses).masked_fill(shares == 0, -1e300), float(before.sum()))
         factor = torch.where(shares > 0, due / shares, mine.own["factor"][:, 0])
-        return due, Memory({"factor": factor[:, None]})
+        return due, PartState({"factor": factor[:, None]})
 
     def remarks(self, plan: Any) -> Iterator[str]:
         yield from switched_off(self, "rate")

@@ -11,7 +11,7 @@ from torch import Tensor
 
 from ...core.messages import Message
 from ...core.spec.problem import Problem
-from ...core.types import Memory, Reply
+from ...core.types import PartState, ServerReply
 from ...core.world import World
 from . import noisy_counts
 from .base import Fairness, message_kinds
@@ -31,7 +31,7 @@ class ClientLoss(Fairness):
     fair_between = "clients"
 
     @abstractmethod
-    def due(self, losses: Tensor, shares: Tensor, mine: Memory) -> tuple[Tensor, Memory]:
+    def due(self, losses: Tensor, shares: Tensor, mine: PartState) -> tuple[Tensor, PartState]:
         """Return the unnormalised aggregation weights [C] and the new state, given the clients' losses [C].
 
         `shares` [C] are the normalised weights that they would have without this part.
@@ -39,12 +39,12 @@ class ClientLoss(Fairness):
 
     def misfits(self, e: Any) -> Iterator[str]:
         if not e.aggregate.heeds_weights:
-            yield Problem(f"fairness = {self.name} changes the aggregation weights, but aggregate = "
-                          f"{e.aggregate.name} ignores weights", "set aggregate to 'mean'", "aggregate")
+            yield Problem(f"fairness = {self._title} changes the aggregation weights, but aggregate = "
+                          f"{e.aggregate._title} ignores weights", "set aggregate to 'mean'", "aggregate")
         if e.encode.sums:
-            yield Problem(f"fairness = {self.name} needs the server to weight each client by its loss, but encode = "
-                          f"{e.encode.name} hides individual clients from it",
-                          "set encode to 'update', or fairness to 'prop_fair'", "encode")
+            yield Problem(f"fairness = {self._title} needs the server to weight each client by its loss, but encode = "
+                          f"{e.encode._title} hides individual clients from it",
+                          "set encode to 'Uncompressed', or fairness to 'prop_fair'", "encode")
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield Message(message_kinds(self)[0], content="the mean training loss")
@@ -58,12 +58,12 @@ class ClientLoss(Fairness):
     def answer(self, world: World, start: Tensor, ids: Tensor) -> Tensor:
         return mean_losses(world, start, ids)[:, None].to(start)
 
-    def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
+    def reply(self, world: World, answers: Tensor, shares: Tensor, mine: PartState) -> ServerReply:
         losses, shares = answers[:, 0].cpu().double(), shares.cpu()
         if not losses.isfinite().all():
             raise FloatingPointError(
-                f"fairness = {self.name} received a non-finite loss from {int((~losses.isfinite()).sum()):,} of "
+                f"fairness = {self._title} received a non-finite loss from {int((~losses.isfinite()).sum()):,} of "
                 f"{len(losses):,} clients: training diverged; lower local.lr. Earlier rounds have been saved")
         due, memory = self.due(losses, shares, mine)
         factor = torch.where(shares > 0, due / due.sum() / shares, 0.0)
-        return Reply(answers[:, :0], factor if due.sum() > 0 else torch.ones_like(shares), memory)
+        return ServerReply(answers[:, :0], factor if due.sum() > 0 else torch.ones_like(shares), memory)

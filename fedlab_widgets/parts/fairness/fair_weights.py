@@ -9,7 +9,7 @@ from pydantic import Field
 from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Memory, Reply, Table
+from ...core.types import ClientTable, PartState, ServerReply
 from ..no_effect import single_client, switched_off
 from . import noisy_counts
 from .base import Fairness, message_kinds
@@ -50,16 +50,16 @@ class FairWeights(Fairness):
 
     def misfits(self, e):
         if not e.aggregate.heeds_weights:
-            yield Problem("fairness = fair_weights changes the aggregation weights, but aggregate = "
-                          f"{e.aggregate.name} ignores weights", "set aggregate to 'mean'", "aggregate")
+            yield Problem("fairness = FairWeights changes the aggregation weights, but aggregate = "
+                          f"{e.aggregate._title} ignores weights", "set aggregate to 'mean'", "aggregate")
 
     def problems_with_data(self, plan):
         data, task = plan.world.data, plan.world.task.name
         if len(data.groups) != 2:
-            yield Problem(f"fairness = fair_weights needs two groups, but task = {task} has {len(data.groups)}",
+            yield Problem(f"fairness = FairWeights needs two groups, but task = {task} has {len(data.groups)}",
                           "compare one group with all others, or choose another method", "task")
         if data.favourable is None:
-            yield Problem(f"fairness = fair_weights needs a favourable label, but task = {task} has none",
+            yield Problem(f"fairness = FairWeights needs a favourable label, but task = {task} has none",
                           "set it in the task, or choose another method", "task")
 
     def messages(self, e: Experiment) -> Iterator[Message]:
@@ -69,7 +69,7 @@ class FairWeights(Fairness):
         return 2 * len(world.data.labels) * 3
 
     def init(self, world):
-        return Memory({"factor": Table(world.clients, torch.ones(1, dtype=torch.float64))})
+        return PartState({"factor": ClientTable(world.clients, torch.ones(1, dtype=torch.float64))})
 
     def declare_statistic(self, unit: str) -> Statistic:
         return Statistic(noisy_counts.confusion_term, per_client=True, estimate=noisy_counts.outcomes)
@@ -92,7 +92,7 @@ class FairWeights(Fairness):
         counts = factor[:, 0].clamp(min=0)
         if not (counts * shares).sum() > 0:
             counts = torch.ones_like(counts)
-        return Reply(answers[:, :0], counts, Memory({"factor": factor}))
+        return ServerReply(answers[:, :0], counts, PartState({"factor": factor}))
 
     def distances(self, tables, favourable):
         """Compute D [C] from tables [C, 2, L, 3] of samples, favourable predictions and correct predictions."""

@@ -38,7 +38,7 @@ def good_label(world: World) -> int:
 
 def problems_with_groups(part: Part, plan: Plan, favourable: bool = False) -> Iterator[str]:
     """What keeps a part from comparing groups; `favourable`: it also needs two labels, one of them good to get."""
-    data, who = plan.world.data, f"{part.slot} = {part.name}"
+    data, who = plan.world.data, f"{part.slot} = {part._title}"
     task = plan.world.task.name
     rows = torch.bincount(plan.world.shards.group.cpu(), minlength=len(data.groups)).tolist()
     empty = [name for name, n in zip(data.groups, rows, strict=True) if not n]
@@ -52,7 +52,7 @@ def problems_with_groups(part: Part, plan: Plan, favourable: bool = False) -> It
         return
     if len(data.labels) != 2:
         yield Problem(f"{who} needs two classes, but task = {task} has {len(data.labels)}",
-                      "compare the favourable label with all others, or use fairness = parity_prices", "task")
+                      "compare the favourable label with all others, or use fairness = ParityPrices", "task")
     elif data.favourable is None:
         yield Problem(f"{who} needs a favourable label, but task = {task} has none",
-                      "set it in the task (favourable=…), or use fairness = parity_prices", "task")
+                      "set it in the task (favourable=…), or use fairness = ParityPrices", "task")

@@ -12,7 +12,7 @@ from torch import Tensor
 from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Memory, Reply
+from ...core.types import PartState, ServerReply
 from ...core.world import World
 from ..no_effect import switched_off
 from ..shared_scenarios import group_fairness
@@ -55,7 +55,7 @@ class ParityPrices(Fairness):
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
         if len(plan.world.data.groups) < 2:
             yield Problem(
-                f"fairness = {self.name} needs groups, but task = {plan.world.task.name} has none",
+                f"fairness = {self._title} needs groups, but task = {plan.world.task._title} has none",
                 "remove it, or set a sensitive attribute in the task",
                 "task",
             )
@@ -72,10 +72,10 @@ class ParityPrices(Fairness):
     def tells(self, world: World) -> int:
         return self.asks(world)
 
-    def init(self, world: World) -> Memory:
-        return Memory(shared={PRICES: torch.zeros(self.tells(world), dtype=torch.float64)})
+    def init(self, world: World) -> PartState:
+        return PartState(shared={PRICES: torch.zeros(self.tells(world), dtype=torch.float64)})
 
-    def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
+    def reply(self, world: World, answers: Tensor, shares: Tensor, mine: PartState) -> ServerReply:
         prices = moved_prices(world, answers, mine, self.step)
         return price_reply(bounded(prices, self.bound), answers)
 

@@ -12,7 +12,7 @@ from torch import Tensor
 
 from ...core.messages import Message, RunInfo, TransferLog
 from ...core.stages import Point, Stage
-from ...core.types import Memory, Reply, State, chunks_of, payload_bytes
+from ...core.types import PartState, RunState, ServerReply, chunks_of, payload_bytes
 from ..private_release import all_clients, released, reply_to_total
 from .base import PARTIAL, message_kinds
 from .releases import release_for
@@ -26,9 +26,9 @@ OFFSETS = "server answers"   # the state [K, groups * offsets], under the name t
 
 def final_stages(part: Any) -> Iterator[Stage]:
     """Call the part's `answer` and `reply` after the last round, and apply the reply to predictions."""
-    def init(plan: Plan) -> Memory:
+    def init(plan: Plan) -> PartState:
         width = part._offsets_width(plan.world)
-        return Memory(shared={OFFSETS: torch.zeros(len(plan.panel), width, dtype=plan.world.dtype)})
+        return PartState(shared={OFFSETS: torch.zeros(len(plan.panel), width, dtype=plan.world.dtype)})
 
     def exchange(_: None, ctx: RoundContext) -> None:
         world, ids = ctx.world, ctx.plan.panel
@@ -50,8 +50,8 @@ def final_stages(part: Any) -> Iterator[Stage]:
     yield Stage(Point.PREDICT, predict)
 
 
-def final_reply(part: Any, plan: Plan, state: State, transfers: TransferLog, chunk: int = 1,
-                ask_sites: Callable[[Tensor], Tensor] | None = None) -> Reply:
+def final_reply(part: Any, plan: Plan, state: RunState, transfers: TransferLog, chunk: int = 1,
+                ask_sites: Callable[[Tensor], Tensor] | None = None) -> ServerReply:
     """Collect the clients' answers about the models of a state, `chunk` at a time, and reply to them."""
     def ask(ids: Tensor, question: Question) -> Tensor:
         return ask_sites(ids) if ask_sites else _answers(plan, state, chunk, ids, question)
@@ -68,10 +68,10 @@ def final_reply(part: Any, plan: Plan, state: State, transfers: TransferLog, chu
     if release and not release.per_client:
         return reply_to_total(release, world, answers, {})
     sizes = world.shards.train[ids].double()
-    return part.reply(world, answers, sizes / sizes.sum(), Memory())
+    return part.reply(world, answers, sizes / sizes.sum(), PartState())
 
 
-def _answers(plan: Plan, state: State, at_once: int, ids: Tensor, question: Question) -> Tensor:
+def _answers(plan: Plan, state: RunState, at_once: int, ids: Tensor, question: Question) -> Tensor:
     """The answers of these clients about the models that they predict with."""
     each = []
     for chunk in (ids[some] for some in plan.chunks(len(ids))):

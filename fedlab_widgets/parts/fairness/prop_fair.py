@@ -38,7 +38,7 @@ class PropFair(Fairness):
     def problems_with_data(self, plan: Any) -> Iterator[str]:
         labels, task = len(plan.world.data.labels), plan.world.task.name
         if self.baseline <= math.log(max(labels, 1)):
-            yield Problem(f"fairness = prop_fair has baseline = {self.baseline:g}, but a uniform prediction over the "
+            yield Problem(f"fairness = PropFair has baseline = {self.baseline:g}, but a uniform prediction over the "
                           f"{labels:,} classes of task = {task} already has a loss of {math.log(labels):.2g} nats",
                           "set it above that", "task")
 

@@ -10,8 +10,8 @@ from ...core.float64 import double
 from ...core.notes import Note
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.stages import Order, Point, Stage
-from ...core.types import Memory
+from ...core.stages import Point, Stage, StageOrder
+from ...core.types import PartState
 from ..no_effect import switched_off
 from ..shared_scenarios import client_fairness
 from .client_loss import ClientLoss
@@ -56,19 +56,20 @@ class QFFL(ClientLoss):
         yield from super().misfits(e)
         reads_norms = privacy_unit(e) != "sample"
         if reads_norms and (not e.local.sums_gradients or any(c.rescales for c in e.local.corrections)):
-            yield Problem(f"fairness = qffl estimates gradient norms from the updates, but local = {e.local.name} "
+            yield Problem(f"fairness = QFFL estimates gradient norms from the updates, but local = {e.local._title} "
                           "does not send sums of gradients",
                           "set local to 'sgd' without normalise_steps, or fairness to 'term'", "local")
         if e.aggregate.returns_rows:
-            yield Problem(f"fairness = qffl rescales the step of the global model, but aggregate = {e.aggregate.name} "
-                          "returns a model per client", "set aggregate to 'mean', or fairness to 'term'", "aggregate")
+            yield Problem("fairness = QFFL rescales the step of the global model, but aggregate = "
+                          f"{e.aggregate._title} returns a model per client",
+                          "set aggregate to 'mean', or fairness to 'term'", "aggregate")
 
-    def due(self, losses: Tensor, shares: Tensor, mine: Memory) -> tuple[Tensor, Memory]:
+    def due(self, losses: Tensor, shares: Tensor, mine: PartState) -> tuple[Tensor, PartState]:
         return shares * losses.clamp(min=1e-10) ** self.q, mine
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
         if privacy_unit(e) == "sample":
-            yield Stage(Point.AGGREGATE, self._divide, Order.FIRST)
+            yield Stage(Point.AGGREGATE, self._divide, StageOrder.FIRST)
         else:
             yield from damping_stages(lambda ctx: self.damping(ctx.scratch["answers"][:, 0]))
 
@@ -94,14 +95,14 @@ class QFFL(ClientLoss):
                 f"{1 + self.q:g} (following q-FFL, Li et al., 2020a)")
 
 
-def damping_stages(damping: Callable[[RoundContext], Any]) -> Iterator[Stage]:
+def damping_stages(damping: Callable[[RoundContext], Tensor]) -> Iterator[Stage]:
     """Divide the aggregated update by 1 + the weighted mean of damping * |update|^2 / lr, for a damping [C]."""
     def measure(updates: Tensor, ctx: RoundContext) -> Tensor:
         e, width = ctx.plan.experiment, ctx.plan.meant.blocks[0].width
         # A schedule may end at a rate of 0, where there is no update to damp.
-        if isinstance(each := damping(ctx), Tensor) and (lr := e.local.rate(ctx.round, e.rounds)):
+        if lr := e.local.rate(ctx.round, e.rounds):
             norms = double(updates[:, :width]).square().sum(1).cpu()
-            terms = each[ctx.span] * norms / lr
+            terms = damping(ctx)[ctx.span] * norms / lr
             ctx.scratch["divisor"] = ctx.scratch.get("divisor", 1.0) + float(ctx.weights @ terms)
         return updates
 
@@ -109,5 +110,5 @@ def damping_stages(damping: Callable[[RoundContext], Any]) -> Iterator[Stage]:
         return blocks | {"update": blocks["update"] / ctx.scratch.get("divisor", 1.0)}
 
     # The losses behind the damping are side messages, which are checked against privacy claims themselves.
-    yield Stage(Point.CONTRIBUTION, measure, Order.OBSERVE, dp_safe=True)
-    yield Stage(Point.AGGREGATE, divide, Order.FIRST)
+    yield Stage(Point.CONTRIBUTION, measure, StageOrder.OBSERVE, dp_safe=True)
+    yield Stage(Point.AGGREGATE, divide, StageOrder.FIRST)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ...compat.revisions import REVISION, Change
 from ...core.accounting.budget import Demand, Timing
 from ...core.messages import Protection
 from ...core.world import World
@@ -66,22 +65,22 @@ def privacy_unit(e: Experiment) -> str:
     return found[0].protected_unit
 
 
-def releases_of(e: Experiment, revision: int = REVISION) -> tuple[Release, ...]:
+def releases_of(e: Experiment) -> tuple[Release, ...]:
     """The statistics that are noised or masked. Any others are sent as they are, or refused."""
     if not e.fairness:
         return ()
     unit, found = privacy_unit(e), []
-    masks = e.encode.sums and "neighbours" in dict(e.encode) and Change.MASKED_STATISTICS.applies_to(revision)
+    masks = e.encode.sums and "neighbours" in dict(e.encode)
     for part in e.fairness:
         if (statistic := statistic_of(part, unit)) is None:
             continue
         summed = not (part.stays or statistic.per_client)
         if unit == "sample":   # even a statistic that stays local lets one sample change the others' gradients
-            released = not (part.stays and part.decides)
+            released = not (part.stays and part.post_processes)
         elif unit == "client":
             released = summed
         else:   # the sum of a single client could not be unmasked
-            released = summed and masks and not (part.decides and e.evaluate.clients == 1)
+            released = summed and masks and not (part.post_processes and e.evaluate.clients == 1)
         if released:
             found.append((part, statistic, masks and summed))
     return tuple(Release(part, statistic, unit, masked,
@@ -91,7 +90,7 @@ def releases_of(e: Experiment, revision: int = REVISION) -> tuple[Release, ...]:
 
 
 def _timing(e: Experiment, part: Fairness, statistic: Statistic, unit: str) -> Timing:
-    if part.decides:
+    if part.post_processes:
         return Timing.LAST
     return Timing.FIRST if statistic.once and unit and not changing(e.partition) else Timing.EACH
 

@@ -9,7 +9,7 @@ from pydantic import Field
 from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.spec.plain_version import plain_version
-from ...core.types import Reply
+from ...core.types import ServerReply
 from ..no_effect import no_effect, unmixed_groups
 from ..shared_scenarios import group_fairness
 from . import noisy_counts
@@ -81,7 +81,7 @@ class Reweigh(Fairness):
         warning = ""
         if world.privacy_unit and release_for(self, world):
             weights, warning = noisy_counts.independence_weights(n), noisy_counts.hidden_groups(world, answers)
-        return Reply(weights.flatten(1).to(answers).expand(len(answers), -1), warning=warning)
+        return ServerReply(weights.flatten(1).to(answers).expand(len(answers), -1), warning=warning)
 
     def rows(self, world, y, group, told):
         cell = group * len(world.data.labels) + y
@@ -90,7 +90,7 @@ class Reweigh(Fairness):
     def remarks(self, plan):
         world = plan.world
         if len(world.data.groups if world.privacy_unit else world.shards.group.unique()) < 2:
-            yield no_effect(self, f"on task = {plan.world.task.name}, which has no groups to compare",
+            yield no_effect(self, f"on task = {plan.world.task._title}, which has no groups to compare",
                             "set a sensitive attribute in the task, or remove this part")
         elif self.stays:
             yield from unmixed_groups(self, plan)

@@ -11,7 +11,7 @@ from ...core.notes import Note
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.text import listed
-from ...core.types import Memory, Reply, Table
+from ...core.types import ClientTable, PartState, ServerReply
 from ...core.world import World
 from ...disparity.pid_gradient import steer
 from ..no_effect import switched_off
@@ -67,7 +67,7 @@ class Steer(Fairness):
     def problems_with_data(self, plan):
         count = len(plan.world.data.groups)
         if count != 2:
-            yield Problem(f"fairness = steer needs two groups, but task = {plan.world.task.name} has {count}",
+            yield Problem(f"fairness = Steer needs two groups, but task = {plan.world.task._title} has {count}",
                           "compare one group with all others, or use parity prices", "task")
 
     def messages(self, e: Experiment) -> Iterator[Message]:
@@ -81,10 +81,10 @@ class Steer(Fairness):
     def declare_statistic(self, unit: str) -> Statistic:
         return Statistic(noisy_counts.probability_term, per_client=True, estimate=noisy_counts.positive_counts)
 
-    def init(self, world: World) -> Memory:
+    def init(self, world: World) -> PartState:
         if world.privacy_unit != "sample":
-            return Memory()
-        return Memory({"prices": Table(world.clients, torch.zeros(self.tells(world), dtype=torch.float64))})
+            return PartState()
+        return PartState({"prices": ClientTable(world.clients, torch.zeros(self.tells(world), dtype=torch.float64))})
 
     def answer(self, world, start, ids):
         table = torch.zeros(len(ids), 2, len(world.data.labels), dtype=world.dtype, device=world.device)
@@ -95,15 +95,15 @@ class Steer(Fairness):
     def reply(self, world, answers, shares, mine):
         tables = answers.cpu().double().view(len(answers), 2, -1)
         if not tables.sum() > 0:
-            return Reply(torch.zeros_like(answers))
+            return ServerReply(torch.zeros_like(answers))
         g = torch.as_tensor(steer(tables.numpy(), self.unique, self.redundant, self.masked)).double()
         rows, shares = tables.sum((1, 2)), shares.cpu()
         due = torch.where(shares > 0, rows / rows.sum() / shares.clamp(min=1e-300), 0.0)
         if world.privacy_unit == "sample":
             prices = mine.own["prices"].lerp((g * due[:, None, None]).flatten(1), 1 / max(self.hold, 1))
-            return Reply(prices.to(answers), memory=Memory({"prices": prices}))
+            return ServerReply(prices.to(answers), memory=PartState({"prices": prices}))
         means = tables / tables.sum(2, keepdim=True).clamp(min=1e-12)
-        return Reply((means - g * due[:, None, None] / self.hold).flatten(1).to(answers))
+        return ServerReply((means - g * due[:, None, None] / self.hold).flatten(1).to(answers))
 
     def _replies_with_prices(self, world: World) -> bool:
         return world.privacy_unit == "sample"

@@ -5,7 +5,7 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core.spec.part import part
-from ...core.types import Memory
+from ...core.types import PartState
 from ..no_effect import single_client, switched_off
 from ..shared_scenarios import client_fairness
 from .client_loss import ClientLoss
@@ -33,7 +33,7 @@ class TERM(ClientLoss):
     t: float = Field(1.0, ge=0, le=100,
                      description="tilt: 0 minimises the mean loss, and larger values emphasise the highest losses")
 
-    def due(self, losses: Tensor, shares: Tensor, mine: Memory) -> tuple[Tensor, Memory]:
+    def due(self, losses: Tensor, shares: Tensor, mine: PartState) -> tuple[Tensor, PartState]:
         return (self.t * losses + shares.log()).softmax(0), mine   # in logarithms: e^(t F) itself may overflow
 
     def remarks(self, plan: Any) -> Iterator[str]:

@@ -10,7 +10,7 @@ from torch import Tensor
 
 from ...core.messages import Message
 from ...core.spec.part import part
-from ...core.types import Memory, Reply
+from ...core.types import PartState, ServerReply
 from ...core.world import World
 from ..no_effect import switched_off
 from . import noisy_counts
@@ -57,8 +57,8 @@ class WorstGroup(Fairness):
     def tells(self, world: World) -> int:
         return len(world.data.groups)
 
-    def init(self, world: World) -> Memory:
-        return Memory(shared={"server weights": torch.ones(len(world.data.groups), dtype=torch.float64)})
+    def init(self, world: World) -> PartState:
+        return PartState(shared={"server weights": torch.ones(len(world.data.groups), dtype=torch.float64)})
 
     def declare_statistic(self, unit: str) -> Statistic:
         return Statistic(_term, bound=math.sqrt(2), estimate=_counts_and_losses)
@@ -66,14 +66,15 @@ class WorstGroup(Fairness):
     def answer(self, world: World, start: Tensor, ids: Tensor) -> Tensor:
         return group_losses(world, start, ids).flatten(1)
 
-    def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
+    def reply(self, world: World, answers: Tensor, shares: Tensor, mine: PartState) -> ServerReply:
         rows, losses = answers.cpu().double().view(len(answers), -1, 2).sum(0).unbind(-1)
         weights, here = mine.shared["server weights"].clone(), rows > 0
         if weights[here].sum() > 0:
             due = rows[here] / rows.sum()
             share = weights[here] * due
             weights[here] = onto_simplex(share / share.sum() + self.step * losses[here] / rows[here]) / due
-        return Reply(weights.to(answers).expand(len(answers), -1), memory=Memory(shared={"server weights": weights}))
+        return ServerReply(weights.to(answers).expand(len(answers), -1),
+                           memory=PartState(shared={"server weights": weights}))
 
     def rows(self, world: World, y: Tensor, group: Tensor, told: Tensor) -> Tensor:
         return told.expand(*group.shape[:-1], -1).gather(-1, group)

@@ -14,7 +14,7 @@ from ...core import plain_path
 from ...core.data.model_io import call
 from ...core.errors import BadInput
 from ...core.net_kinds import kinds_of
-from ...core.types import Cohort, Memory
+from ...core.types import Cohort, PartState
 from ...core.user_code.client_state import Packet, decode
 from ...core.user_code.module_copy import first_changed
 from ...core.world import World
@@ -171,7 +171,7 @@ def has_batches(method: Any, world: World, client: int) -> bool:
     return ClientBatches.count_of(world, int(world.shards.train[client]), method.batch) > 0
 
 
-def client_of(world: World, one: Cohort, mine: Memory, refusal: str) -> Client:
+def client_of(world: World, one: Cohort, mine: PartState, refusal: str) -> Client:
     """The client of a cohort of one, with its state and messages. `refusal` says why it cannot send, if it cannot."""
     i = int(one.ids)
     packets, state = (one.inputs or {}).get(i, Inbox())

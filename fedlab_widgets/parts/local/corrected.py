@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -10,8 +10,8 @@ from torch import Tensor
 
 from ...core.float64 import double
 from ...core.stages import Stage
-from ...core.types import Block, Memory, Space, Trained
-from ...core.user_code.user_objects import implements
+from ...core.types import Block, PartState, TrainResult, UpdateLayout
+from ...core.user_code.user_objects import implements, user_defines
 from ...core.world import World
 from ..correct.base import Correct, LocalStep, is_affine
 from .lr_schedule import Scheduled
@@ -21,7 +21,7 @@ from .server_step import server_stage
 class Corrections:
     """The corrections of C clients in one round. Their affine terms are summed: g' = g + pull w + push."""
 
-    def __init__(self, parts: Sequence[Correct], world: World, start: Tensor, state: Memory):
+    def __init__(self, parts: Sequence[Correct], world: World, start: Tensor, state: PartState):
         self.world, self.start = world, start
         self.parts = [(correct, state.under(str(i))) for i, correct in enumerate(parts)]
         self.general = [(correct, own) for correct, own in self.parts if not is_affine(correct)]
@@ -48,7 +48,7 @@ class Corrections:
             g = g + self.push[:count]
         return g + self.pull * w if self.pull else g
 
-    def finish(self, end: Tensor, loss: Tensor, lr: float, steps: Tensor, momentum: float = 0.0) -> Trained:
+    def finish(self, end: Tensor, loss: Tensor, lr: float, steps: Tensor, momentum: float = 0.0) -> TrainResult:
         """The result of training for `steps` [C] steps, with what the corrections send and keep."""
         extras, own = {}, {}
         for i, (correct, state) in enumerate(self.parts):
@@ -56,7 +56,7 @@ class Corrections:
             blocks, kept = correct.finish(self.world, self.start, end, lr * counted[:, None], state)
             extras.update(blocks)
             own.update({f"{i}.{name}": rows for name, rows in kept.items()})
-        return Trained(end, loss, extras, own)
+        return TrainResult(end, loss, extras, own)
 
 
 def effective_steps(steps: Tensor, momentum: float) -> Tensor:
@@ -73,26 +73,26 @@ def effective_steps(steps: Tensor, momentum: float) -> Tensor:
 class Corrected(Scheduled):
     """Local training that may have a field `correct`: passes the server-side hooks on to each correction."""
 
-    def gives(self, world: World) -> Space:
+    def gives(self, world: World) -> UpdateLayout:
         extra = [block for correct in self.corrections for block in correct.blocks(world)]
-        return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)), *extra))
+        return UpdateLayout((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)), *extra))
 
-    def init(self, world: World) -> Memory:
-        memory = Memory()
+    def init(self, world: World) -> PartState:
+        memory = PartState()
         for i, correct in enumerate(self.corrections):
             memory |= correct.init(world).prefixed(str(i))
         return memory
 
-    def stages(self, e: Any) -> Iterable[Stage]:
-        if any(implements(correct, "settle", "fold") for correct in self.corrections):
-            yield server_stage(self)
+    def _hook_stage(self) -> Stage | None:
+        is_needed = any(implements(correct, "settle", "fold") for correct in self.corrections)
+        return server_stage(self) if is_needed or user_defines(self, "settle", "fold") else None
 
-    def settle(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> dict[str, Tensor]:
+    def settle(self, world: World, value: dict[str, Tensor], memory: PartState, share: float) -> dict[str, Tensor]:
         for i, correct in enumerate(self.corrections):
             value = correct.settle(world, value, memory.under(str(i)), share)
         return value
 
-    def fold(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> Memory:
+    def fold(self, world: World, value: dict[str, Tensor], memory: PartState, share: float) -> PartState:
         for i, correct in enumerate(self.corrections):
             memory |= correct.fold(world, value, memory.under(str(i)), share).prefixed(str(i))
         return memory

@@ -10,7 +10,7 @@ import torch
 from torch import Tensor
 
 from ...core.data.device_copies import upload
-from ...core.types import Cohort, Interrupted, Memory, Stop, Tamper, Trained
+from ...core.types import Cohort, Interrupted, PartState, Stop, Tamper, TrainResult
 from ...core.world import World
 from .base import POLL
 from .batches import Steps, batches
@@ -27,7 +27,8 @@ class FlatRound(Training):
     `loss` [C] change in place.
     """
 
-    def __init__(self, optimiser: Optimiser, world: World, start: Tensor, cohort: Cohort, memory: Memory, keys: Tensor,
+    def __init__(self, optimiser: Optimiser, world: World, start: Tensor, cohort: Cohort, memory: PartState,
+                 keys: Tensor,
                  tamper: Tamper | None, stop: Stop):
         total = optimiser._steps_taken(world, cohort, self.epoch_sizes(optimiser, world, cohort))
         self.order = order = total.argsort(descending=True, stable=True)
@@ -50,12 +51,12 @@ class FlatRound(Training):
         """The number of samples [C] that each client trains on in an epoch."""
         return cohort.sizes
 
-    def train(self) -> Trained:
+    def train(self) -> TrainResult:
         """Take all steps of the round."""
         descend(self.batches(), self.gradient, self.correct, self.update)
         return self.finish()
 
-    def finish(self) -> Trained:
+    def finish(self) -> TrainResult:
         """The result after the last step, with the clients in their original order."""
         taken = upload((self.total * (self.cohort.sizes > 0)).to(self.w.dtype), self.w.device)
         done = self.result(self.trained(), self.loss / taken.clamp(min=1), taken, self.state)
@@ -63,7 +64,7 @@ class FlatRound(Training):
             return done
         back = upload(self.order.argsort(), self.w.device)
         extras, own = ({name: rows[back] for name, rows in named.items()} for named in (done.extras, done.own))
-        return Trained(done.end[back], done.loss[back], extras, own)
+        return TrainResult(done.end[back], done.loss[back], extras, own)
 
     def trained(self) -> Tensor:
         """The flat models after the last step."""

@@ -5,7 +5,7 @@ from pydantic import Field
 from ...core.random import seeds
 from ...core.spec.auto import auto_field
 from ...core.spec.part import part
-from ...core.types import Memory, Trained
+from ...core.types import PartState, TrainResult
 from ..correct.base import Correct
 from .holds_optimiser import HoldsOptimiser
 from .step_loop import FROZEN
@@ -60,7 +60,7 @@ class HeadThenBody(HoldsOptimiser):
         world = plan.world
         if not 0 < world.sent.width < world.layout.real.width:
             which = "no layer stays local" if world.sent.width else "all layers stay local"
-            yield (f"local = head_then_body trains the local layers and then the shared ones, but {which}, so it is "
+            yield (f"local = HeadThenBody trains the local layers and then the shared ones, but {which}, so it is "
                    "plain SGD. Set distribute to LocalLayers(layers=['@head']), as the recipe fedrep does")
 
     def steps_of(self, sizes, largest):
@@ -75,8 +75,8 @@ class HeadThenBody(HoldsOptimiser):
         if self.base_optimiser:   # it may count steps, or have stragglers
             on_head, on_body = (each._steps_taken(world, cohort, cohort.sizes).clamp(min=1).to(start)
                                 for each in (first, second))
-        kept = Memory(head.own).prefixed("head") | Memory(body.own).prefixed("body")
-        return Trained(body.end, (on_head * head.loss + on_body * body.loss) / (on_head + on_body), own=kept.own)
+        kept = PartState(head.own).prefixed("head") | PartState(body.own).prefixed("body")
+        return TrainResult(body.end, (on_head * head.loss + on_body * body.loss) / (on_head + on_body), own=kept.own)
 
     def phrase(self):
         epochs = "1 epoch" if self.head_epochs == 1 else f"{self.head_epochs} epochs"
@@ -91,4 +91,4 @@ def _train_only(free, optimiser, world, start, cohort, state, *others):
         return optimiser.train(replace(world, stack=stack), start, cohort, state, *others)
     masks = {"0.free": free, FROZEN: free == 0} if optimiser.weight_decay else {"0.free": free}
     masked = optimiser.with_settings(correct=(Frozen(),))
-    return masked.train(world, start, cohort, state | Memory(shared=masks), *others)
+    return masked.train(world, start, cohort, state | PartState(shared=masks), *others)

@@ -19,7 +19,7 @@ from ...core.data.model_io import map_tensors
 from ...core.errors import BadInput
 from ...core.fast.allocator import reuse_freed_memory
 from ...core.random.rng import seeded
-from ...core.types import Cohort, Memory, Stop, Tamper, Trained
+from ...core.types import Cohort, PartState, Stop, Tamper, TrainResult
 from ...core.user_code.user_errors import located
 from ...core.user_code.user_objects import runs_user_code
 from ...core.world import World, seed_of
@@ -31,12 +31,12 @@ from .weighted_loop import weighted_round
 if TYPE_CHECKING:
     from .optimiser import Optimiser
 
-Train = Callable[[World, Tensor, Cohort, Memory, Tensor, Tamper | None, Stop], Trained]
+Train = Callable[[World, Tensor, Cohort, PartState, Tensor, Tamper | None, Stop], TrainResult]
 Backward = Callable[[Batch, list[Tensor]], Tensor]   # sets the gradients of these weights, and returns the loss
 
 
-def train_locally(local: Local, world: World, start: Tensor, cohort: Cohort, state: Memory, keys: Tensor,
-                  tamper: Tamper | None, stop: Stop) -> Trained:
+def train_locally(local: Local, world: World, start: Tensor, cohort: Cohort, state: PartState, keys: Tensor,
+                  tamper: Tamper | None, stop: Stop) -> TrainResult:
     """`local.train`; on the plain path for one client at a time, with its own random stream and buffers."""
     if not world.stacks:
         reuse_freed_memory()
@@ -44,7 +44,7 @@ def train_locally(local: Local, world: World, start: Tensor, cohort: Cohort, sta
         return local.chunk_trainer(world, start, cohort, state, keys, tamper, stop)
     passes = world.weighted_passes
     if passes and passes.fits(world) and tamper is None and (weighted := weighted_round(local, world)):
-        def train(*arguments: Any) -> Trained:
+        def train(*arguments: Any) -> TrainResult:
             return weighted(local, *arguments).train()
 
         if passes.stacks:
@@ -54,10 +54,10 @@ def train_locally(local: Local, world: World, start: Tensor, cohort: Cohort, sta
     return client_by_client(local.chunk_trainer, world, start, cohort, state, keys, tamper, stop)
 
 
-def client_by_client(train: Train, world: World, start: Tensor, cohort: Cohort, state: Memory, keys: Tensor,
-                     tamper: Tamper | None, stop: Stop) -> Trained:
+def client_by_client(train: Train, world: World, start: Tensor, cohort: Cohort, state: PartState, keys: Tensor,
+                     tamper: Tamper | None, stop: Stop) -> TrainResult:
     """Call `train` for each client alone, seeded by its key, and join the results. Arguments as in `Local.train`."""
-    def one(i: int) -> Trained:
+    def one(i: int) -> TrainResult:
         only, buffers = slice(i, i + 1), dict[str, Tensor]()
         alone = cohort[only] if len(cohort) > 1 else cohort
         own = replace(state, own={name: rows[only] for name, rows in state.own.items()})
@@ -73,7 +73,7 @@ def client_by_client(train: Train, world: World, start: Tensor, cohort: Cohort, 
     first, *_ = each = [one(i) for i in range(len(cohort))]
     if len(each) == 1:
         return first
-    return Trained(torch.cat([t.end for t in each]), torch.cat([t.loss for t in each]),
+    return TrainResult(torch.cat([t.end for t in each]), torch.cat([t.loss for t in each]),
                    {name: torch.cat([t.extras[name] for t in each]) for name in first.extras},
                    {name: pad_sequence([t.own[name][0] for t in each], batch_first=True) for name in first.own},
                    {name: torch.cat([t.metrics.get(name, torch.full_like(t.loss, torch.nan)) for t in each])
@@ -95,7 +95,7 @@ class ClientRound(Training):
     """
 
     def __init__(self, model: nn.Module, optimiser: Optimiser, world: World, start: Tensor, cohort: Cohort,
-                 memory: Memory, *others: Any):
+                 memory: PartState, *others: Any):
         # Without buffers, the extra passes of a correction do not update running statistics.
         super().__init__(optimiser, replace(world, buffers=None), start, cohort, memory, *others)
         self.model, self.taken, self.spent = model, 0, False   # `spent`: whether DP-SGD has used the round's noise
@@ -104,7 +104,7 @@ class ClientRound(Training):
         self.torch_state: defaultdict[Tensor, Any] = defaultdict(dict, {
             self.weights[name]: state for name, state in optimiser._torch_state(world, self.state).items()})
 
-    def finish(self, end: Tensor, loss: Tensor) -> Trained:
+    def finish(self, end: Tensor, loss: Tensor) -> TrainResult:
         """The result for the flat model `end` [1, P] and the loss [1], with the blocks and state to send and keep."""
         taken = torch.full_like(loss, self.taken)
         if self.corrections.parts and not self.taken and not torch.equal(*map(self.world.layout.real.take,
@@ -114,7 +114,7 @@ class ClientRound(Training):
         aged = {"age": self.state["age"] + taken} if "age" in self.state else {}   # torch counts for each weight
         return self.result(end, loss, taken, self.state | aged)
 
-    def train(self, batches: Callable[[Iterator[Batch]], Iterator[Batch]] = iter) -> Trained:
+    def train(self, batches: Callable[[Iterator[Batch]], Iterator[Batch]] = iter) -> TrainResult:
         """Train on the task's loss. `batches` may wrap the batches, to act between two steps."""
         world, optimiser, zero = self.world, self.optimiser, self.start.new_zeros(1)
         data = ClientBatches(world, int(self.cohort.ids[0]), self.keys[0], optimiser.batch, self.tamper, self.stop)

@@ -2,25 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
 from torch import Tensor
 
 from ...core.stages import Point, Stage
-from .base import Local
 
 if TYPE_CHECKING:
     from ...core.round_state import RoundContext
-    from ...experiments.experiment import Experiment
-
-
-class ServerStep(Local):
-    """Base class of local training that adjusts the aggregate in `settle`, or updates its state in `fold`."""
-
-    def stages(self, e: Experiment) -> Iterable[Stage]:
-        yield server_stage(self)
+    from .base import Local
 
 
 def server_stage(local: Local) -> Stage:

@@ -10,7 +10,7 @@ from ...core.spec.auto import auto_field
 from ...core.spec.part import part, slots
 from ...core.spec.problem import Problem
 from ...core.text import listed
-from ...core.types import Cohort, Memory, Table, Trained
+from ...core.types import ClientTable, Cohort, PartState, TrainResult
 from ...core.world import World
 from ..correct.base import Correct
 from .base import POLL
@@ -93,7 +93,7 @@ class SGD(Optimiser):
         if not self.keeps_momentum:
             return super().init(world)
         zero = torch.zeros(world.layout.total, dtype=world.dtype, device=world.device)
-        return super().init(world) | Memory({"momentum": Table(world.clients, zero)})
+        return super().init(world) | PartState({"momentum": ClientTable(world.clients, zero)})
 
     def steps_per_poll(self, world):
         return POLL if world.traced or world.weighted_passes else super().steps_per_poll(world)
@@ -109,7 +109,7 @@ class SGD(Optimiser):
     def _momentum(self) -> float:
         return self.momentum
 
-    def _state(self, start: Tensor, mine: Memory) -> dict[str, Tensor]:
+    def _state(self, start: Tensor, mine: PartState) -> dict[str, Tensor]:
         return {"momentum": mine.own["momentum"]} if self.keeps_momentum and "momentum" in mine.own else {}
 
     def _torch(self, weights: list[Any], **options: Any) -> torch.optim.Optimizer:
@@ -135,7 +135,7 @@ class SGD(Optimiser):
             return client_by_client(train, world, start, cohort, mine, keys, tamper, stop)
         return self._train_flat(world, start, cohort, mine, keys, tamper, stop)
 
-    def _train_flat(self, *arguments: Any) -> Trained:
+    def _train_flat(self, *arguments: Any) -> TrainResult:
         return SGDRound(self, *arguments).train()
 
     def _weighted_round(self) -> type[WeightedSGDRound]:

@@ -19,7 +19,7 @@ import torch
 from ...core.errors import BadInput
 from ...core.spec.auto import auto_names
 from ...core.spec.problem import Problem
-from ...core.stages import Order, Point, Stage
+from ...core.stages import Point, Stage, StageOrder
 from ...core.types import Cohort
 from .auto_rule import rounded
 from .noise_level import tolerable_shared_noise
@@ -65,8 +65,8 @@ def automatic_shares(e: Experiment, clients: int) -> int:
 
 
 def stages() -> Iterator[Stage]:
-    yield Stage(Point.COHORT, _weighted_by_units, Order.LAST)
-    yield Stage(Point.SUM, _only_with_all_shares, Order.FIRST)
+    yield Stage(Point.COHORT, _weighted_by_units, StageOrder.LAST)
+    yield Stage(Point.SUM, _only_with_all_shares, StageOrder.FIRST)
 
 
 def _weighted_by_units(cohort: Cohort, ctx: RoundContext) -> Cohort:
@@ -205,7 +205,7 @@ def remarks(private: PrivateSGD, plan: Plan) -> Iterator[Problem]:
         yield Problem(
             f"a secure sum needs {automatic:,} of these clients, but fewer will often report; such rounds are "
             "discarded, and still count towards epsilon",
-            "lower the dropout, or trust the server and set encode to 'update'",
+            "lower the dropout, or trust the server and set encode to 'Uncompressed'",
             "schedule encode",
         )
     else:

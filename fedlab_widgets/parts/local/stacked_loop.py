@@ -14,7 +14,7 @@ from ...core.activity import track
 from ...core.data.device_copies import upload
 from ...core.fast.stacked_module import StackedModule
 from ...core.random import noise, seeds
-from ...core.types import Cohort, Interrupted, Memory, Stop, Tamper, Trained
+from ...core.types import Cohort, Interrupted, PartState, Stop, Tamper, TrainResult
 from ...core.world import World, seed_of
 from .client_batches import ClientBatches
 from .flat_loop import FlatRound
@@ -26,8 +26,8 @@ from .step_loop import Batch
 class Stackable(Protocol):
     """Local training that can stack clients whose model is otherwise on the plain path."""
 
-    def train_stacked(self, world: World, start: Tensor, cohort: Cohort, state: Memory, keys: Tensor,
-                      tamper: Tamper | None, stop: Stop, /) -> Trained:
+    def train_stacked(self, world: World, start: Tensor, cohort: Cohort, state: PartState, keys: Tensor,
+                      tamper: Tamper | None, stop: Stop, /) -> TrainResult:
         """Like `Local.train`, where `world.stacking` is set."""
 
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import torch
 from torch import Tensor
 
-from ...core.types import Beside, Cohort, Memory, Stop, Tamper, Trained
+from ...core.types import Beside, Cohort, PartState, Stop, Tamper, TrainResult
 from ...core.user_code.user_objects import implements
 from ...core.world import World
 from .corrected import Corrections
@@ -61,7 +61,8 @@ def clipped(g: Tensor, clip: float | None) -> Tensor:
 class Training:
     """An optimiser's training of C clients in one round. The other arguments are those of `Local.train`."""
 
-    def __init__(self, optimiser: Optimiser, world: World, start: Tensor, cohort: Cohort, memory: Memory, keys: Tensor,
+    def __init__(self, optimiser: Optimiser, world: World, start: Tensor, cohort: Cohort, memory: PartState,
+                 keys: Tensor,
                  tamper: Tamper | None, stop: Stop):
         self.optimiser, self.world, self.start, self.cohort = optimiser, world, start, cohort
         self.keys, self.tamper, self.stop = keys, tamper, stop
@@ -86,7 +87,7 @@ class Training:
         """What fairness penalties need for the samples [A, B] of the first A clients, if there are any penalties."""
         return Beside(self.world.shards.group[indices], self.told[:len(indices)]) if self.penalised else None
 
-    def result(self, end: Tensor, loss: Tensor, taken: Tensor, state: dict[str, Tensor]) -> Trained:
+    def result(self, end: Tensor, loss: Tensor, taken: Tensor, state: dict[str, Tensor]) -> TrainResult:
         """The result of `taken` [C] steps, with what the corrections send and the state that clients keep."""
         done = self.corrections.finish(end, loss, self.lr, taken, self.optimiser._momentum)
         return replace(done, own=done.own | {name: state[name] for name in self.kept})

@@ -12,7 +12,7 @@ from ...core.errors import BadInput
 from ...core.net_kinds import net_of
 from ...core.spec.auto import auto_field
 from ...core.spec.part import part
-from ...core.types import Block, Cohort, Memory, Space, Stop, Tamper, Trained
+from ...core.types import Block, Cohort, PartState, Stop, Tamper, TrainResult, UpdateLayout
 from ...core.user_code import client_state
 from ...core.user_code.signatures import accepts
 from ...core.user_code.user_function import UserFunction
@@ -70,18 +70,18 @@ class TrainingFunction(UserFunction, Local):
     def batch_of(self, world: World) -> int:
         return self.batch_size(world)
 
-    def gives(self, world: World) -> Space:
-        return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
+    def gives(self, world: World) -> UpdateLayout:
+        return UpdateLayout((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
 
-    def init(self, world: World) -> Memory:
-        return Memory({"state": client_state.BytesTable(world.clients)})
+    def init(self, world: World) -> PartState:
+        return PartState({"state": client_state.BytesTable(world.clients)})
 
     def steps_of(self, sizes: Tensor, largest: int) -> Tensor:
         """One epoch: the estimate that forecasts and simulated time use."""
         return -(-sizes // (self.batch or DEFAULT_BATCH))
 
-    def train(self, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor, tamper: Tamper | None,
-              stop: Stop) -> Trained:
+    def train(self, world: World, start: Tensor, cohort: Cohort, mine: PartState, keys: Tensor, tamper: Tamper | None,
+              stop: Stop) -> TrainResult:
         if len(cohort) > 1:
             return client_by_client(self.train, world, start, cohort, mine, keys, tamper, stop)
         state = Values.state("client", client_state.decode(mine.own["state"][0], world.device))
@@ -94,7 +94,7 @@ class TrainingFunction(UserFunction, Local):
             returned = self.call(own, loader, client) if len(loader) else None
         end = checked_weights(world, model, self.title)
         loss, metrics = returned_metrics(None if returned is own else returned, start, self.title)
-        return Trained(end[None], loss, own={"state": client_state.encode(client.state)[None]}, metrics=metrics)
+        return TrainResult(end[None], loss, own={"state": client_state.encode(client.state)[None]}, metrics=metrics)
 
     def disclosures(self, sent: Collection[str]) -> Iterator[tuple[str, str]]:
         yield "returned values", f"any loss or other numbers that {self.title} returns"

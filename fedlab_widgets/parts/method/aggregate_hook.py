@@ -56,6 +56,6 @@ def why_not_called(method: Method, e: Experiment) -> str:
             "helper, and otherwise pass aggregate=fl.MethodAggregation()"
         )
     return (
-        f"{cls.__name__}.aggregate is not called, because aggregate = {e.aggregate.name}; pass "
+        f"{cls.__name__}.aggregate is not called, because aggregate = {e.aggregate._title}; pass "
         f"method={cls.__name__}() without another aggregator"
     )

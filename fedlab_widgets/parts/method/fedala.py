@@ -54,4 +54,5 @@ class FedALA(fl.Method):
 
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
         if plan.world.head.isdisjoint(plan.world.layout.names):
-            yield fl.Problem(f"local = {self.name} needs a trainable last layer", "unfreeze it in net", "net local")
+            yield fl.Problem(f"local = {type(self).__name__} needs a trainable last layer", "unfreeze it in net",
+                             "net local")

@@ -39,5 +39,6 @@ class FedBABU(fl.Method):
 
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
         if plan.world.head.issuperset(plan.world.layout.names):
-            yield fl.Problem(f"local = {self.name} trains the layers before the last one, but none is trainable",
+            yield fl.Problem(f"local = {type(self).__name__} trains the layers before the last one, but none is "
+                             "trainable",
                              "set net to 'mlp', or unfreeze an earlier layer", "net local")

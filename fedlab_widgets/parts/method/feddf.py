@@ -46,7 +46,8 @@ class FedDF(fl.Method):
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
         yield from super().problems_with_data(plan)
         if not plan.world.sent.width:
-            yield fl.Problem(f"local = {self.name} distils into the global model, which no client receives here",
+            yield fl.Problem(f"local = {type(self).__name__} distils into the global model, which no client receives "
+                             "here",
                              "set distribute to 'broadcast', or use the method fedmd", "distribute net")
 
     def example(self) -> dict[str, object]:

@@ -39,4 +39,5 @@ class LGFedAvg(fl.Method):
 
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
         if not plan.world.sent.width:
-            yield fl.Problem(f"local = {self.name} needs a trainable last layer", "unfreeze it in net", "net local")
+            yield fl.Problem(f"local = {type(self).__name__} needs a trainable last layer", "unfreeze it in net",
+                             "net local")

@@ -61,5 +61,5 @@ class PFedMe(fl.Method):
         yield from fl.Stepper.problems(self)
         settings = dict(self.optimiser_in_force)
         if settings.get("momentum") or "beta1" in settings:
-            yield fl.Problem(f"local = {self.name} moves the global weights by interpolation, which has no momentum or "
-                             "adaptive rate", "use SGD without momentum", BASE, [{BASE: None}])
+            yield fl.Problem(f"local = {type(self).__name__} moves the global weights by interpolation, which has no "
+                             "momentum or adaptive rate", "use SGD without momentum", BASE, [{BASE: None}])

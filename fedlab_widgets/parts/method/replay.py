@@ -42,7 +42,7 @@ class Replay(fl.Method):
 
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
         if plan.world.shards.x.dim() < 2:
-            yield fl.Problem("local = replay joins batches, but the task's inputs are not tensors of one shape",
+            yield fl.Problem("local = Replay joins batches, but the task's inputs are not tensors of one shape",
                              "pad them to one length, or choose another method", "local task")
 
     def remarks(self, plan: fl.Plan) -> Iterator[str]:

@@ -13,7 +13,6 @@ from ...core.errors import BadInput
 from ...core.messages import Direction, Message, itemised
 from ...core.net_kinds import net_of
 from ...core.round_state import Round
-from ...core.spec.aliases import public_name
 from ...core.user_code.client_state import Packet
 from ...core.user_code.user_errors import located
 from ...core.world import World
@@ -130,6 +129,6 @@ def packed(values: Mapping[str, Any]) -> dict[str, Packet]:
 def refuse_central_dp(round: Round, what: str) -> None:
     privatise = round.plan.experiment.privatise
     if privatise is not None and privatise.central:
-        raise BadInput(f"{what} cannot be used with privatise = {public_name(type(privatise))}: its epsilon holds only "
+        raise BadInput(f"{what} cannot be used with privatise = {privatise._title}: its epsilon holds only "
                        "if the model depends on nothing but the noised aggregate; use server.model and server.sums, "
                        "or local DP")

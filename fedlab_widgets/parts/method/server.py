@@ -21,7 +21,7 @@ from ...core.events import RoundEnded, Warned
 from ...core.net_kinds import net_of
 from ...core.plain_path import objective, scores
 from ...core.round_state import Round, Write
-from ...core.types import Cohort, Memory, State, Stop, payload_bytes
+from ...core.types import Cohort, PartState, RunState, Stop, payload_bytes
 from ...core.user_code.client_state import SERVER_STATE, Packet, decode, encode
 from ...core.user_code.module_settings import changed_setting, settings_of
 from ...core.user_code.user_errors import located
@@ -134,7 +134,7 @@ class MethodServer:
         """
         self._only_before("server.send can be called")
         if personalise := self._round.plan.experiment.personalise:
-            raise BadInput(f"server.send cannot be used with personalise = {personalise.name}, whose clients train "
+            raise BadInput(f"server.send cannot be used with personalise = {personalise._title}, whose clients train "
                            "without the server; set personalise to none, and use the hook `personal`")
         packets = packed(values)
         for i in [None] if to is None else self._valid(to, "server.send: to"):
@@ -162,7 +162,7 @@ class MethodServer:
         ids, packets = sorted(i for i in wanted if has_batches(method, self._world, i)), packed(values)
         purpose = f"ask {self._before} {next(self._calls)}"
 
-        def answer(plan: Plan, state: State, stop: Stop, chunk: Cohort) -> list[tuple[Packet, Tensor]]:
+        def answer(plan: Plan, state: RunState, stop: Stop, chunk: Cohort) -> list[tuple[Packet, Tensor]]:
             world, found = replace(plan.world, shared_random=True), []
             for i, key in enumerate(world.keys(purpose, chunk.round, chunk.ids)):
                 one = chunk[i:i + 1]
@@ -300,7 +300,7 @@ class MethodServer:
 
     def _check_function(self, function: Any, caller: str) -> None:
         if privatise := self._round.plan.experiment.privatise:
-            raise BadInput(f"the answer to {caller} {UNPROTECTED.format(privatise.name)}")
+            raise BadInput(f"the answer to {caller} {UNPROTECTED.format(privatise._title)}")
         if self._method._private:
             refuse(f"the answer to {caller}")
         if not callable(function):
@@ -375,5 +375,5 @@ class MethodServer:
             size = payload_bytes(world.sent.width + round.plan.shared_buffers.width, world.dtype)
             copies = Counter(i for _, ids in self._downloads for i in ids) - Counter(training)
             record(round, "down", [{"model": Packet(None, {}, size * n)} for n in copies.values()], [*copies])
-        round.update("local", Memory(shared={SERVER_STATE: encode(self.state, "server.state")}))
+        round.update("local", PartState(shared={SERVER_STATE: encode(self.state, "server.state")}))
         return weights, cohort

@@ -87,8 +87,8 @@ class SplitFed(fl.Method):
         yield from super().misfits(e)
         yield from fl.Stepper.problems(self)
         if e.own_models:
-            yield fl.Problem(f"clients of local = {self.name} hold only the first layers, so they cannot have their "
-                             "own models", "leave distribute and personalise at their defaults",
+            yield fl.Problem(f"clients of local = {type(self).__name__} hold only the first layers, so they cannot "
+                             "have their own models", "leave distribute and personalise at their defaults",
                              "distribute personalise", [{"distribute": fl.Broadcast(), "personalise": None}])
 
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:

@@ -13,11 +13,11 @@ from torch import Tensor
 from ...core.errors import BadInput
 from ...core.round_state import RoundContext
 from ...core.spec.auto import written_alike
-from ...core.stages import ModelState, Order, Point, Stage
+from ...core.stages import ModelState, Point, Stage, StageOrder
 from ...core.text import listed
 from ...core.types import Cohort
 from ...core.user_code.user_objects import implements, user_defines
-from ..encode.update import Update
+from ..encode.update import Uncompressed
 from ..local.client import has_batches
 from ..local.sgd import SGD
 from .aggregate_hook import is_helper, why_not_called
@@ -36,7 +36,7 @@ def stages_of(method: Method, e: Experiment) -> Iterator[Stage]:
     if method._has("before"):
         yield Stage(Point.COHORT, partial(_before, method), dp_safe=True)   # `MethodServer` refuses what is not
     if method._has("after") and not (central or e.encode.sums):
-        yield Stage(Point.CONTRIBUTION, keep_updates, Order.OBSERVE)
+        yield Stage(Point.CONTRIBUTION, keep_updates, StageOrder.OBSERVE)
     if method.needs_plain or method._has("before"):
         yield Stage(Point.SUM, _count_messages, dp_safe=True)
         yield Stage(Point.AGGREGATE, _count_messages)   # a round has no sum if no tensor is transmitted
@@ -44,9 +44,9 @@ def stages_of(method: Method, e: Experiment) -> Iterator[Stage]:
         yield Stage(Point.END, _report_messages)
         yield Stage(Point.END, partial(_report_ignored, method))
     if method._has("after"):
-        yield Stage(Point.STEP, _keep_blocks, Order.FIRST)
-        yield Stage(Point.MODEL, partial(_after_step, method), Order.LAST)
-        yield Stage(Point.BUFFERS, partial(_after, method), Order.LAST)
+        yield Stage(Point.STEP, _keep_blocks, StageOrder.FIRST)
+        yield Stage(Point.MODEL, partial(_after_step, method), StageOrder.LAST)
+        yield Stage(Point.BUFFERS, partial(_after, method), StageOrder.LAST)
     if reason := why_not_called(method, e):
         yield Stage(Point.END, partial(_report_aggregate, reason, is_helper(type(method))))
 
@@ -130,7 +130,7 @@ def _report_messages(_: None, ctx: RoundContext) -> None:
     bypassed = []
     if e.encode.sums:
         bypassed.append("secure aggregation")
-    elif type(e.encode) is not Update:
+    elif type(e.encode) is not Uncompressed:
         bypassed.append("the codec")
     if e.attack is not None:   # poisoned data do alter messages, but a robust aggregator does not filter them
         bypassed.append("the attack" if implements(e.attack, "lie") else "the aggregator")

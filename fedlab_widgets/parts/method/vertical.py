@@ -75,7 +75,8 @@ class Vertical(fl.Method):
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
         yield from super().misfits(e)
         if not hasattr(e.net, "bottom"):
-            yield fl.Problem(f"local = {self.name} needs a model for each client, and net = {e.net.name} is one model",
+            yield fl.Problem(f"local = {type(self).__name__} needs a model for each client, and net = "
+                             f"{type(e.net).__name__} is one model",
                              "use net=fl.Joined(bottom=..., top=...)", "net", [{"net": fl.Joined()}])
 
     def disclosures(self, sent: Collection[str]) -> Iterator[tuple[str, ...]]:

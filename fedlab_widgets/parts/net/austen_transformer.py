@@ -42,7 +42,7 @@ class AustenTransformer(Net):
         if len(inputs) != 1 or outputs != len(CHARACTERS):
             raise BadInput(self._other_task())
         if inputs[0] > CONTEXT:
-            raise BadInput(f"task.context = {inputs[0]} exceeds the context length of net = {self.name}; use 8 to "
+            raise BadInput(f"task.context = {inputs[0]} exceeds the context length of net = {self._title}; use 8 to "
                            f"{CONTEXT}, or choose net=char_transformer")
         net, weights = Decoder(inputs[0], outputs, WIDTH, self.layers, HEADS), load(read_austen_weights())
         weights["place"] = weights["place"][:inputs[0]]   # it has learnt to go on from every place
@@ -50,8 +50,8 @@ class AustenTransformer(Net):
         return net
 
     def _other_task(self) -> str:
-        return Problem(f"net = {self.name} expects the {len(CHARACTERS)} characters of Austen's novels, but this task "
-                       "has other inputs", "choose task=austen, or another model", "net task")
+        return Problem(f"net = {self._title} expects the {len(CHARACTERS)} characters of Austen's novels, but this "
+                       "task has other inputs", "choose task=austen, or another model", "net task")
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:
         if plan.world.data.labels != NAMES:
@@ -60,7 +60,7 @@ class AustenTransformer(Net):
     def remarks(self, plan: Any) -> Iterator[str]:
         if plan.ledger is not None or plan.experiment.local.protected_unit:
             yield PrivacyNote(
-                f"net = {self.name} was pretrained on the first {NOVELS} novels, which are also client data: "
+                f"net = {self._title} was pretrained on the first {NOVELS} novels, which are also client data: "
                 "epsilon covers only the training in this run")
 
     def example(self) -> dict[str, Any]:

@@ -46,7 +46,7 @@ class CharLSTM(Net):
     def warm(self, module: nn.Module, data: Data) -> None:
         x, tokens = data.x[:1000], len(data.labels)
         if isinstance(x, Tensor) and (x.dim() != 2 or not torch.equal(x, x.round().clamp(0, tokens - 1))):
-            raise BadInput(f"net = char_lstm needs sequences of token IDs from 0 to {tokens - 1}, but this task has "
+            raise BadInput(f"net = CharLSTM needs sequences of token IDs from 0 to {tokens - 1}, but this task has "
                            "other inputs; choose task=austen, or another model")
 
     def phrase(self) -> str:

@@ -31,7 +31,7 @@ class CNN(Net):
 
     def build(self, inputs, outputs):
         if len(inputs) != 3 or min(inputs[1:]) < 8:
-            raise BadInput("net = cnn needs images [channels, height, width] of at least 8 x 8, but samples have shape "
+            raise BadInput("net = CNN needs images [channels, height, width] of at least 8 x 8, but samples have shape "
                            f"{list(inputs)}; choose net=mlp, or task=mnist or digits")
         if self.groups and self.channels % self.groups:
             raise BadInput(f"net.groups = {self.groups} does not divide net.channels = {self.channels}; choose a "

@@ -15,7 +15,7 @@ from ...core.net_kinds import NetKinds, kinds_of, nets_in
 from ...core.notes import Note
 from ...core.spec.part import part, paths_in, slots
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, State, View
+from ...core.types import Cohort, RunState, View
 from ...core.user_code.user_objects import implements, runs_user_code
 from ..contributions import part_stages
 from .base import Net
@@ -58,7 +58,7 @@ class DifferentNets(Net):
         built = [net.build(inputs, outputs) for net in self.nets]
         for i, module in enumerate(built):
             if not isinstance(module, nn.Module) or not any(p.requires_grad for p in module.parameters()):
-                raise BadInput(f"net.nets.{i} = {self.nets[i].name} has no trainable parameters; build a "
+                raise BadInput(f"net.nets.{i} = {self.nets[i]._title} has no trainable parameters; build a "
                                "torch.nn.Module with a trainable layer")
         return NetKinds(built)
 
@@ -77,11 +77,11 @@ class DifferentNets(Net):
 
     def misfits(self, e: Experiment) -> Iterator[str]:
         if e.net != self:
-            yield Problem(f"net = {e.net.name} contains different_nets, which must be outermost",
+            yield Problem(f"net = {e.net._title} contains different_nets, which must be outermost",
                           "set net to 'different_nets', and list the models in net.nets")
         parts = dict(paths_in(e))
         for path, reason in dict(_across_architectures(e)).items() if e.per_architecture else ():
-            yield Problem(f"{path} = {parts[path].name} {reason}, but net = different_nets aggregates each "
+            yield Problem(f"{path} = {parts[path]._title} {reason}, but net = DifferentNets aggregates each "
                           "architecture separately", f"change {path}, or give all clients one model", path)
 
     def remarks(self, plan: Plan) -> Iterator[str]:
@@ -97,7 +97,7 @@ class DifferentNets(Net):
                    "method fedmd")
 
     @torch.no_grad()
-    def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         world, data = plan.world, plan.world.data
         if data.kind != "classification" or world.logit_shape:
             return {}
@@ -117,7 +117,7 @@ class DifferentNets(Net):
             tuple(float(right[kinds == k].mean()) if k in kinds else None for k in shown))}
 
     def example(self) -> dict[str, Any]:
-        return {"net": {"part": "mlp", "hidden": (6,)}, "distribute": "keep_layers"}
+        return {"net": {"part": "mlp", "hidden": (6,)}, "distribute": "local_layers"}
 
     def phrase(self) -> str:
         return ("one of the following, assigned to clients in turn: "

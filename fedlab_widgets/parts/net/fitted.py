@@ -11,7 +11,7 @@ from torch import Tensor
 from ...core.data.client_data import Data, load_batch
 from ...core.spec.problem import Problem
 from ..distribute.broadcast import Broadcast
-from ..server.apply import Apply
+from ..server.apply import ServerSGD
 from .base import Net
 
 CHECKED = 2000   # samples behind a warning about the data
@@ -25,18 +25,18 @@ class FittedNet(Net):
     fitted_by: ClassVar[str]   # the name of the built-in method
 
     def misfits(self, e: Any) -> Iterator[str]:
-        why = f"net = {self.name} is computed on the server from each round's sums, so it cannot use"
+        why = f"net = {self._title} is computed on the server from each round's sums, so it cannot use"
         if not isinstance(self, getattr(e.local, "fits", ())):
-            yield Problem(f"{why} local = {e.local.name}", f"set local to {self.fitted_by!r}, or net to 'mlp'",
+            yield Problem(f"{why} local = {e.local._title}", f"set local to {self.fitted_by!r}, or net to 'mlp'",
                           "local net")
-        for slot, neutral in (("server", Apply()), ("distribute", Broadcast())):
+        for slot, neutral in (("server", ServerSGD()), ("distribute", Broadcast())):
             if (part := getattr(e, slot)) != neutral:
-                yield Problem(f"{why} {slot} = {part.name} with these settings",
+                yield Problem(f"{why} {slot} = {part._title} with these settings",
                               f"set {slot} to {neutral.name!r} with its defaults", slot, [{slot: neutral}])
         if not e.schedule.in_step:
-            yield Problem(f"{why} schedule = {e.schedule.name}", "set schedule to 'lockstep'", "schedule")
-        for part in filter(None, (e.personalise, *e.probe, *(f for f in e.fairness if not f.decides))):
-            yield Problem(f"{why} {part.slot} = {part.name}", "remove it", part.slot)
+            yield Problem(f"{why} schedule = {e.schedule._title}", "set schedule to 'Synchronous'", "schedule")
+        for part in filter(None, (e.personalise, *e.probe, *(f for f in e.fairness if not f.post_processes))):
+            yield Problem(f"{why} {part.slot} = {part._title}", "remove it", part.slot)
 
     def example(self) -> dict[str, Any]:
         return {"local": self.fitted_by}

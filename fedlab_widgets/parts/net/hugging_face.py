@@ -99,7 +99,8 @@ class HuggingFace(Net):
 
     def misfits(self, e: Any) -> Iterator[str]:
         if e.task.has_byte_texts:
-            yield Problem(f"net = {self.name} reads tokens, but the texts were read without a tokenizer", self._way_out,
+            yield Problem(f"net = {self._title} reads tokens, but the texts were read without a tokenizer",
+                          self._way_out,
                           "net task")
 
     def build(self, inputs: torch.Size, outputs: int) -> LanguageModel:
@@ -108,7 +109,7 @@ class HuggingFace(Net):
             raise BadInput("net.path is empty; give a model's hub name, such as distilbert/distilgpt2, or its folder, "
                            "and the same as task.tokenizer")
         if len(inputs) > 1:
-            raise BadInput(f"net = {self.name} needs token sequences, but samples have shape {list(inputs)}; "
+            raise BadInput(f"net = {self._title} needs token sequences, but samples have shape {list(inputs)}; "
                            "for images, pass the module that AutoModelForImageClassification.from_pretrained returns")
         folder, context = folder_of("net.path", self.path, "tokenizer"), inputs[0] if inputs else 1
         from transformers import AutoConfig
@@ -258,8 +259,8 @@ class HuggingFace(Net):
         if problems := list(self._tokenizer_problems(getattr(task, "tokenizer", None))):
             yield from problems
         elif isinstance(x, Tensor) and bool(((x != x.round()) | (x < 0) | (x >= tokens)).any()):
-            yield Problem(f"net = {self.name} expects integer token IDs from 0 to {tokens - 1:,}, but task = "
-                          f"{task.name} has other features", f"{self._way_out}", "task")
+            yield Problem(f"net = {self._title} expects integer token IDs from 0 to {tokens - 1:,}, but task = "
+                          f"{task._title} has other features", f"{self._way_out}", "task")
 
     def remarks(self, plan: Any) -> Iterator[str]:
         if (model := language_model(plan.world.net)) is None:

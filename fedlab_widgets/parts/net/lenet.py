@@ -28,7 +28,7 @@ class LeNet(Net):
 
     def build(self, inputs: torch.Size, outputs: int) -> nn.Module:
         if len(inputs) != 3 or min(inputs[1:]) < 4:
-            raise BadInput(f"net = lenet needs images [channels, height, width] of at least 4 x 4, but samples have "
+            raise BadInput(f"net = LeNet needs images [channels, height, width] of at least 4 x 4, but samples have "
                            f"shape {list(inputs)}; choose net=mlp, or task=mnist or digits")
         first, second = (2 * (min(inputs[1:]) < size) for size in (32 if self.pad else 16, 12))
         height, width = (((side + 2 * first - 4) // 2 + 2 * second - 4) // 2 for side in inputs[1:])

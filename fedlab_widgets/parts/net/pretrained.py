@@ -161,7 +161,9 @@ class Pretrained(Net):
         if not self.title:
             raise BadInput(f"net.path is empty; give a model's folder or name, such as {IMAGE_BACKBONE}")
         if data.kind not in ("classification", "regression", "multilabel"):
-            raise BadInput(f"net = {self.name} predicts labels or numbers, but task.kind = {data.kind}; {WHOLE_MODEL}")
+            raise BadInput(
+                f"net = {self._title} predicts labels or numbers, but task.kind = {data.kind}; {WHOLE_MODEL}"
+            )
         source = token_source(data)
         if source and self.path:
             self._check_tokenizer(source.tokenizer)
@@ -170,7 +172,7 @@ class Pretrained(Net):
         originals = task.backbone_inputs(data)
         if originals is None or self.module and originals.kind != "images":
             raise BadInput(
-                f"net = {self.title} preprocesses original images or texts, which task = {task.name} does not have; "
+                f"net = {self.title} preprocesses original images or texts, which task = {task._title} does not have; "
                 "use fl.from_folder, fl.from_texts or a Dataset of texts or unnormalised images, or pass a module that "
                 "takes the task's tensors"
             )
@@ -194,11 +196,11 @@ class Pretrained(Net):
     def misfits(self, e: Experiment) -> Iterator[str]:
         for other in parts_in(e):
             if other.needs_raw_inputs:
-                text = f"{other.slot} = {other.name} works on the inputs, but net = {self.name} trains on features"
+                text = f"{other.slot} = {other._title} works on the inputs, but net = {self._title} trains on features"
                 yield Problem(f"{text} that are computed once", f"remove it, or {WHOLE_MODEL}", (other.slot, "net"))
         for net in (each for each in parts_in(e) if isinstance(each, Net)):
             if net.tuned_base and net.tuned_base.cached_backbone:
-                text = f"net = {net.name} cannot adapt a backbone whose features are computed once"
+                text = f"net = {net._title} cannot adapt a backbone whose features are computed once"
                 whole = "fl.HuggingFace" if is_tokenised(e.task) else "the whole model as an nn.Module"
                 # The lab checks a change before it offers it, which must not start a download.
                 is_offered = is_tokenised(e.task) and backbone_files.files_of(self.path)

@@ -19,5 +19,6 @@ def has_random_start(net: Net) -> bool:
 def frozen_base_warnings(wrapper: Net, base: Net) -> Iterator[Problem]:
     """Yield a warning if the model `base`, which `wrapper` freezes, is untrained."""
     if has_random_start(base):
-        yield Problem(f"net = {wrapper.name} freezes a model with random weights ({base.name}), so it may learn little "
-                      "or diverge", "set net.of to a pretrained model, or for classification to 'warm_start'", "net.of")
+        yield Problem(f"net = {wrapper._title} freezes a model with random weights ({base._title}), so it may learn "
+                      "little or diverge", "set net.of to a pretrained model, or for classification to 'warm_start'",
+                      "net.of")

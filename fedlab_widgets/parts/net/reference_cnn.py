@@ -36,7 +36,7 @@ class ReferenceCNN(Net):
 
     def build(self, inputs: torch.Size, outputs: int) -> nn.Module:
         if len(inputs) != 3:
-            raise BadInput("net = reference_cnn needs images [channels, height, width], but samples have shape "
+            raise BadInput("net = ReferenceCNN needs images [channels, height, width], but samples have shape "
                            f"{list(inputs)}; choose net=mlp, or task=mnist or digits")
         channels, (tall, wide) = inputs[0], (max(SMALLEST - side, 0) for side in inputs[1:])
         layers: list[nn.Module] = []

@@ -51,7 +51,7 @@ class ResNet18(Net):
 
     def build(self, inputs: torch.Size, outputs: int) -> nn.Module:
         if len(inputs) != 3:
-            raise BadInput(f"net = resnet18 needs images [channels, height, width], but samples have shape "
+            raise BadInput(f"net = ResNet18 needs images [channels, height, width], but samples have shape "
                            f"{list(inputs)}; choose net=mlp, or task=mnist or digits")
         small, width = max(inputs[1:]) <= SMALL_IMAGE, self.width
         size, stride = (3, 1) if small else (7, 2)

@@ -12,7 +12,7 @@ from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.random.rng import seeded
 from ...core.spec.part import part, slot
-from ...core.types import Cohort, State, View
+from ...core.types import Cohort, RunState, View
 from .base import Net
 from .mlp import MLP
 
@@ -36,7 +36,7 @@ class Folded(nn.Module):
         """Freeze the matrices that the net trains, and make the array of them."""
         matrices = {name: p for name, p in self.net.named_parameters() if p.requires_grad and name in self.scales}
         if not matrices:
-            raise BadInput("net.of has no trainable, randomly initialised weight matrix, so net = shared_weights has "
+            raise BadInput("net.of has no trainable, randomly initialised weight matrix, so net = SharedWeights has "
                            "nothing to share; set net.of to mlp, cnn or char_transformer")
         self.shapes = {name: p.shape for name, p in matrices.items()}
         weights = torch.cat([p.requires_grad_(False).flatten() for p in matrices.values()])
@@ -102,7 +102,7 @@ class SharedWeights(Net):
         with seeded(self.seed, shared=False):   # an array must mean the same, whatever first weights were drawn
             usual = dict(self.of.build(inputs, outputs).named_parameters())
         if any(map(nn.parameter.is_lazy, usual.values())):
-            raise BadInput(f"net.of = {self.of.name} has lazy layers, whose weights cannot be counted yet; specify "
+            raise BadInput(f"net.of = {self.of._title} has lazy layers, whose weights cannot be counted yet; specify "
                            "each layer's input size")
         scales = {name: deviation / self.deviation for name, p in usual.items()
                   if p.dim() > 1 and (deviation := float(p.detach().std(correction=0))) > 0}
@@ -120,7 +120,7 @@ class SharedWeights(Net):
         self.of.warm(module.net, data)
         module.fold(self.ratio, self.stable, self.seed)
 
-    def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
+    def views(self, plan: Any, state: RunState, cohort: Cohort) -> dict[str, View]:
         net = plan.world.net
         if not isinstance(net, Folded):
             return {}

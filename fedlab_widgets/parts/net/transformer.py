@@ -93,7 +93,7 @@ class CharTransformer(Net):
 
     def build(self, inputs, outputs):
         if len(inputs) != 1:
-            raise BadInput(f"net = {self.name} needs token sequences, but samples have shape {list(inputs)}; choose "
+            raise BadInput(f"net = {self._title} needs token sequences, but samples have shape {list(inputs)}; choose "
                            "task=austen, or net=cnn for images")
         if self.width % self.heads:
             raise BadInput(f"net.width = {self.width} is not a multiple of net.heads = {self.heads}; use "
@@ -103,8 +103,8 @@ class CharTransformer(Net):
     def problems_with_data(self, plan):
         x, tokens = plan.world.data.x[:1000], len(plan.world.data.labels)
         if bool(((x != x.round()) | (x < 0) | (x >= tokens)).any()):
-            yield Problem(f"net = {self.name} expects integer token IDs from 0 to {tokens - 1}, like the labels, but "
-                          f"task = {plan.experiment.task.name} has other features", "choose task=austen, or net=mlp",
+            yield Problem(f"net = {self._title} expects integer token IDs from 0 to {tokens - 1}, like the labels, but "
+                          f"task = {plan.experiment.task._title} has other features", "choose task=austen, or net=mlp",
                           "task")
 
     def phrase(self):

@@ -77,7 +77,7 @@ class WarmStart(Net):
     def remarks(self, plan):
         if plan.ledger is not None or plan.experiment.local.protected_unit:
             yield PrivacyNote(
-                f"net = warm_start pretrains on {len(plan.world.public.y):,} public samples, which belong to no "
+                f"net = WarmStart pretrains on {len(plan.world.public.y):,} public samples, which belong to no "
                 "client and are not covered by epsilon")
 
     def phrase(self):

@@ -174,8 +174,8 @@ class OtherFeatures(Wrapper):
     def need_square_images(self, data: Data, dims: int = 3) -> None:
         """Raise BadInput unless the inputs are square images [n, ..., H, H] with at least `dims` dimensions."""
         if data.kind == "segmentation":
-            raise BadInput(f"partition = {self.name} would rotate images without their masks. Choose partition=noisy, "
-                           "or transform both in each client's Dataset.")
+            raise BadInput(f"partition = {self._title} would rotate images without their masks. Choose "
+                           "partition=noisy, or transform both in each client's Dataset.")
         if data.x.dim() < dims or data.x.shape[-1] != data.x.shape[-2]:
-            raise BadInput(f"partition = {self.name} needs square images, but the samples have shape "
+            raise BadInput(f"partition = {self._title} needs square images, but the samples have shape "
                            f"{list(data.x.shape[1:])}; choose partition=noisy, or an image task (digits, mnist)")

@@ -59,7 +59,7 @@ class ByColumns(Partition):
     def column_names(self, data: Data) -> tuple[tuple[int | str, ...], ...]:
         """Return the names, or else the positions, of each client's columns."""
         if not isinstance(data.x, Tensor) or data.x.dim() < 2:
-            raise BadInput("partition = by_columns needs the inputs as one tensor; use a table or fl.from_arrays")
+            raise BadInput("partition = ByColumns needs the inputs as one tensor; use a table or fl.from_arrays")
         names = [*_positions(data)]
         if self.columns is not None:
             return self._checked(self.columns, data)
@@ -93,16 +93,16 @@ class ByColumns(Partition):
 
     def misfits(self, e: Experiment) -> Iterator[str]:
         if e.partition != self:
-            yield Problem(f"partition = {e.partition.name} cannot contain by_columns", "use by_columns alone",
+            yield Problem(f"partition = {e.partition._title} cannot contain by_columns", "use by_columns alone",
                           "partition", [{"partition": self}])
         elif not e.local.needs_columns:
-            yield Problem(f"local = {e.local.name} needs whole samples with labels, but partition = by_columns gives "
+            yield Problem(f"local = {e.local._title} needs whole samples with labels, but partition = ByColumns gives "
                           "each client only some columns", "use local=fl.Vertical() with net=fl.Joined()", "local",
                           [self.example() | {"name": "vertical", "local.batch": 128}])
         for slot in HORIZONTAL if e.local.needs_columns else ():
             value, default = getattr(e, slot), type(e).model_fields[slot].default
             if getattr(value, "name", value) != getattr(default, "name", default):
-                yield Problem(f"{slot} has nothing to act on with partition = by_columns, whose clients have no labels "
+                yield Problem(f"{slot} has nothing to act on with partition = ByColumns, whose clients have no labels "
                               "and send no model updates", f"leave {slot} at its default", slot, [{slot: default}])
 
     def example(self) -> dict[str, Any]:

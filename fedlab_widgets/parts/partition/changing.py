@@ -61,12 +61,13 @@ class Changing(Wrapper):
 
     def misfits(self, e: Experiment) -> Iterator[str]:
         if inner := changing(self.of):
-            yield Problem(f"partition = {self.name} contains {inner.name}, and both change the data over rounds",
+            yield Problem(f"partition = {self._title} contains {inner._title}, and both change the data over rounds",
                           "remove one of them", "partition")
         for each in parts_in(e):
             if each.protected_unit not in ("", *self.private_units):
-                yield Problem(f"partition = {self.name} changes the clients' samples, but {each.slot} = {each.name} "
-                              "accounts for privacy with fixed ones", "use client-level privacy, or another partition",
+                yield Problem(f"partition = {self._title} changes the clients' samples, but {each.slot} = "
+                              f"{each._title} accounts for privacy with fixed ones",
+                              "use client-level privacy, or another partition",
                               ("partition", each.slot))
 
 
@@ -166,7 +167,7 @@ class Drift(Changing):
 
     def remarks(self, plan: Plan) -> Iterator[str]:
         if not self.phase(plan.experiment.rounds):
-            yield Problem(f"partition = drift has no effect before round {self.every + 1}",
+            yield Problem(f"partition = Drift has no effect before round {self.every + 1}",
                           "raise rounds, or lower partition.every")
 
     def phrase(self) -> str:
@@ -218,7 +219,7 @@ class ClassIncremental(Changing):
     def metrics(self, tables: Tables, history: Mapping[int, Any]) -> tuple[dict[str, float], dict[str, View]]:
         confusion, now = tables.test_counts.sum(0).double(), self.phase(tables.round)
         if not confusion.numel():
-            raise BadInput("partition = class_incremental needs a confusion matrix, which this run does not record; "
+            raise BadInput("partition = ClassIncremental needs a confusion matrix, which this run does not record; "
                            "give the model one output per class, and with hundreds of classes lower evaluate.clients")
         task = self._task_of(len(confusion), tables.seed)
         accuracies = task.bincount(confusion.diagonal()) / task.bincount(confusion.sum(1))

@@ -41,7 +41,7 @@ class Clustered(Partition):
         from sklearn.exceptions import ConvergenceWarning
 
         if data.x.dim() < 2:
-            raise BadInput("partition = clustered needs inputs of one fixed shape. Choose iid, dirichlet or quantity.")
+            raise BadInput("partition = Clustered needs inputs of one fixed shape. Choose iid, dirichlet or quantity.")
         fitted = data.x[seeds.subset(key, len(data.x), min(len(data.x), FITTED))]
         some = torch.cat([*input_blocks(fitted)]).flatten(1).cpu().double()
         means = KMeans(min(self.clients, len(some)), n_init=1, random_state=int(seeds.bits(seeds.fold(key, 0), 1)))

@@ -74,7 +74,7 @@ class NoisyLabels(Wrapper):
 
     def remarks(self, plan: Plan) -> Iterator[str]:
         if torch.equal(plan.world.shards.true_labels, plan.world.shards.y.cpu()):
-            yield Problem("partition = noisy_labels has no effect: no label is wrong", "raise rate or noisy_share")
+            yield Problem("partition = NoisyLabels has no effect: no label is wrong", "raise rate or noisy_share")
 
     def phrase(self) -> str:
         where = f"a rate of {self.rate:g} on {self.noisy_share:.0%} of the clients"
@@ -115,8 +115,8 @@ class HiddenLabels(Wrapper):
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
         if not (self.allow_supervised or plan.experiment.partition.pools) and (unused := _unused(plan)):
-            yield Problem(f"partition = hidden_labels leaves {unused:,} samples unlabelled, which local = "
-                          f"{plan.experiment.local.name} cannot use",
+            yield Problem(f"partition = HiddenLabels leaves {unused:,} samples unlabelled, which local = "
+                          f"{plan.experiment.local._title} cannot use",
                           "set allow_supervised=True to train on the labelled samples alone, or choose a method that "
                           "declares uses_unlabelled = True, such as fl.PseudoLabel()", "partition",
                           [{".allow_supervised": True}])

@@ -33,7 +33,7 @@ class Masked(Partition):
     def assign(self, data, key):
         require_classes(data, self.name)
         if len(data.labels) != 2 or len(data.groups) != 2:
-            raise BadInput(f"partition = masked needs two classes and two groups, but the data have {len(data.labels)} "
+            raise BadInput(f"partition = Masked needs two classes and two groups, but the data have {len(data.labels)} "
                            f"and {len(data.groups)}; choose partition=by_group or dirichlet")
         return send_home((data.y != data.group).long(), 2, self.clients, self.lam, key)
 

@@ -31,7 +31,7 @@ class Natural(Partition):
         if self.column:
             return len(_values(data, self.column)[0])
         if data.client is None:
-            raise BadInput("partition = natural needs data that define their clients, and these do not; choose another "
+            raise BadInput("partition = Natural needs data that define their clients, and these do not; choose another "
                            "partition (iid, by group, dirichlet), or name the client column: partition.column for a "
                            "categorical column, the client column under Your file…, or client= in from_arrays and "
                            "from_file")

@@ -41,8 +41,8 @@ class Reuse(Partition):
         K = self.of.count(data)
         if self.clients < K:
             raise BadInput(f"partition.clients = {self.clients} would leave samples unused: partition.of = "
-                           f"{self.of.name} creates {K} shards; use at least {K} clients, or choose "
-                           f"partition={self.of.name} alone")
+                           f"{self.of._title} creates {K} shards; use at least {K} clients, or choose "
+                           f"partition={self.of._title} alone")
         return self.clients
 
     def assign(self, data, key):

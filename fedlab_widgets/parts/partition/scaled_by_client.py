@@ -35,8 +35,8 @@ class ScaledByClient(OtherFeatures):
     def seen(self, data: Data, owner: Tensor, key: Tensor) -> Data:
         data = self.of.seen(data, owner, key)
         if not isinstance(data.x, Tensor) or not data.x.is_floating_point() or data.integer_inputs:
-            raise BadInput("partition = scaled_by_client needs floating-point features in memory, not tokens or a "
-                           f"dataset that is loaded batch by batch; choose partition={self.of.name}")
+            raise BadInput("partition = ScaledByClient needs floating-point features in memory, not tokens or a "
+                           f"dataset that is loaded batch by batch; choose partition={self.of._title}")
         x = data.x.clone()
         for samples in owner.argsort(stable=True).split(owner.unique(return_counts=True)[1].tolist()):
             own = x[samples].double()

@@ -12,7 +12,7 @@ from torch import Tensor
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Cohort, Memory, State
+from ...core.types import Cohort, PartState, RunState
 from ...core.world import World
 from .base import Personalise, adapt, is_unseen, mean_metric, unseen_clients, with_shots
 
@@ -52,9 +52,9 @@ class FewShot(Personalise):
 
     def remarks(self, plan: Plan) -> Iterator[str]:
         if not is_unseen(plan.world, plan.panel).any():
-            yield "personalise = few_shot has no unseen client to evaluate; leave some out of schedule.clients"
+            yield "personalise = FewShot has no unseen client to evaluate; leave some out of schedule.clients"
 
-    def models(self, world: World, local: Any, rows: Tensor, cohort: Cohort, mine: Memory, keys: Tensor) -> Tensor:
+    def models(self, world: World, local: Any, rows: Tensor, cohort: Cohort, mine: PartState, keys: Tensor) -> Tensor:
         few = with_shots(world, self.shots)
         rows = rows.expand(len(cohort), -1).clone()
         for i in is_unseen(world, cohort.ids).nonzero()[:, 0].tolist():
@@ -65,7 +65,7 @@ class FewShot(Personalise):
             rows[i] = few.flattened(model)
         return rows
 
-    def figures(self, plan: Plan, state: State) -> dict[str, float]:
+    def figures(self, plan: Plan, state: RunState) -> dict[str, float]:
         if plan.experiment.adaptation_steps is not None:
             return {}
         ids = unseen_clients(plan)
@@ -74,7 +74,7 @@ class FewShot(Personalise):
         return {name: mean_metric(plan, ids, map(plan.world.module, rows)) for name, rows in models.items()}
 
     def example(self) -> dict[str, Any]:
-        return {"schedule": {"part": "lockstep", "clients": (0, 1, 2)}}
+        return {"schedule": {"part": "synchronous", "clients": (0, 1, 2)}}
 
     def phrase(self) -> str:
         return (f"each client that took no part in training was evaluated after {self.steps:,} Adam steps at a "

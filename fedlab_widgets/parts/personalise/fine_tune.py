@@ -29,14 +29,14 @@ class FineTune(Personalise):
 
     def misfits(self, e):
         if not (hasattr(e.local, "lr") and hasattr(e.local, "epochs")):
-            yield Problem("personalise = fine_tune needs local training with epochs and a learning rate, which local "
-                          f"= {e.local.name} lacks", "set local to 'sgd'", "local")
+            yield Problem("personalise = FineTune needs local training with epochs and a learning rate, which local "
+                          f"= {e.local._title} lacks", "set local to 'sgd'", "local")
 
     def problems_with_data(self, plan):
         yield from needs_model_of_all(self, plan)
         for f in plan.experiment.fairness:
             if f.tells(plan.world):
-                yield Problem(f"personalise = fine_tune trains without contacting the server, but fairness = {f.name} "
+                yield Problem(f"personalise = FineTune trains without contacting the server, but fairness = {f._title} "
                               "needs a server message in every round",
                               "remove one of them, or set personalise to own_model", "fairness")
 

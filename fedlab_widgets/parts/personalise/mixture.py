@@ -29,10 +29,10 @@ class Mixture(KeepsModel):
 
     def misfits(self, e):
         if not hasattr(e.local, "lr"):
-            yield Problem(f"personalise = mixture trains with a reduced learning rate, but local = {e.local.name} has "
-                          "no learning rate", "set local to 'sgd'", "local")
+            yield Problem(f"personalise = Mixture trains with a reduced learning rate, but local = {e.local._title} "
+                          "has no learning rate", "set local to 'sgd'", "local")
 
-    def learn(self, world, local, start, end, cohort, mine, keys, stop):
+    def _train_personal(self, world, local, start, end, cohort, mine, keys, stop):
         rest = (1 - self.alpha) * end
         solver = local.with_settings(lr=local.lr * self.alpha**2, correct=())
         done = solver.chunk_trainer(world, self.alpha * mine.own["model"] + rest, cohort,

@@ -3,7 +3,7 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Memory
+from ...core.types import PartState
 from ..correct.base import Correct
 from .base import KeepsModel
 
@@ -42,12 +42,12 @@ class OwnModel(KeepsModel):
 
     def misfits(self, e):
         if not hasattr(e.local, "correct"):
-            yield Problem(f"personalise = own_model adds a proximal term, but local = {e.local.name} accepts no "
+            yield Problem(f"personalise = OwnModel adds a proximal term, but local = {e.local._title} accepts no "
                           "corrections", "set local to 'sgd'", "local")
 
-    def learn(self, world, local, start, end, cohort, mine, keys, stop):
+    def _train_personal(self, world, local, start, end, cohort, mine, keys, stop):
         solver = local.model_copy(update={"correct": (Anchored(mu=self.mu),)})
-        anchor = Memory({"0.anchor": start.expand(len(cohort), -1)})
+        anchor = PartState({"0.anchor": start.expand(len(cohort), -1)})
         done = solver.train(world, mine.own["model"], cohort, anchor | mine.under("optimiser"), keys, None, stop)
         return self._learned(done.end, mine, done.own)
 

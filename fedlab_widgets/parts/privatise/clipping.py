@@ -8,7 +8,6 @@ from torch import Tensor
 from ...core.accounting.accountant import Ledger, noise_multiplier_for, suggested_delta
 from ...core.errors import BadInput
 from ...core.notes import PrivacyNote
-from ...core.spec.aliases import public_name
 
 NO_NOISE = "noise_multiplier = 0 adds no noise: there is no privacy, and epsilon is infinite"
 OUTSIDE = PrivacyNote(
@@ -40,7 +39,7 @@ def central_ledger(part, sampling, clients: int, rounds: int) -> Ledger:
             multiplier = noise_multiplier_for(sampling, part.epsilon, delta, rounds)
         return Ledger(sampling, multiplier, delta)
     except ValueError as error:
-        raise BadInput(f"privatise = {public_name(type(part))}: {error}") from None
+        raise BadInput(f"privatise = {part._title}: {error}") from None
 
 
 def weak_settings(ledger: Any, clients: int) -> Iterator[str]:

@@ -6,7 +6,7 @@ from torch import Tensor
 
 from ...core.float64 import double
 from .base import Privatise
-from .discrete_gaussian import DiscreteGaussian
+from .discrete_gaussian import DistributedDP
 from .quantisation import conditionally_rounded, rotated
 
 
@@ -17,7 +17,7 @@ def to_grid(mechanism: Privatise | None, updates: Tensor, step: float, shared_ke
     """
     if mechanism is None or not mechanism.central:
         return updates
-    if not isinstance(mechanism, DiscreteGaussian):
+    if not isinstance(mechanism, DistributedDP):
         return (updates / step).trunc() * step   # rounding to the nearest step could lengthen a clipped update
     prepared = rotated(updates, shared_key) if mechanism.rotate else updates
     if mechanism.rounding == "stochastic":
@@ -27,6 +27,6 @@ def to_grid(mechanism: Privatise | None, updates: Tensor, step: float, shared_ke
 
 def from_grid(mechanism: Privatise | None, total: Tensor, shared_key: Tensor) -> Tensor:
     """Undo the rotation of `to_grid` on the opened sum [1, D]."""
-    if isinstance(mechanism, DiscreteGaussian) and mechanism.rotate:
+    if isinstance(mechanism, DistributedDP) and mechanism.rotate:
         return rotated(total, shared_key, inverse=True).to(total)
     return total

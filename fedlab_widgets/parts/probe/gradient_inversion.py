@@ -13,7 +13,7 @@ from torch.nn.functional import cosine_similarity
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Memory, Seen, View
+from ...core.types import PartState, Seen, View
 from ...core.world import World
 from .base import Probe
 from .drawn_rows import WITHHELD, person, picture
@@ -46,7 +46,7 @@ class GradientInversion(Probe):
     lr: float = Field(0.3, gt=0, le=10, description="learning rate of the reconstruction, decayed three times")
     smooth: float = Field(0.001, ge=0, le=10, description="weight of the total variation prior")
 
-    def learn(self, plan: Any, seen: Seen) -> Memory:
+    def learn(self, plan: Any, seen: Seen) -> PartState:
         world, way = plan.world, seen.way[0]
         x = _divided(world, way)
         if x is None:
@@ -58,21 +58,21 @@ class GradientInversion(Probe):
         error = float((x - true).cpu().double().pow(2).mean())
         psnr = min(10 * math.log10((high - low) ** 2 / error), SHARPEST) if error else SHARPEST
         samples = {"true": true, "rebuilt": x} if plan.experiment.task._may_record_samples else {}
-        return Memory(shared={"client": seen.cohort.ids[:1], **samples, "psnr": torch.tensor(psnr).to(x)})
+        return PartState(shared={"client": seen.cohort.ids[:1], **samples, "psnr": torch.tensor(psnr).to(x)})
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:
         world = plan.world
         recurrent = any(isinstance(layer, torch.nn.RNNBase) for layer in world.net.modules())   # no second derivative
         if not world.data.x.is_floating_point() or recurrent or world.layout.shapes[-1] != (len(world.data.labels),):
-            yield Problem("probe = gradient_inversion needs numeric features and a model that ends in a linear layer "
-                          f"with a bias, which task = {plan.experiment.task.name} with net = "
-                          f"{plan.experiment.net.name} does not have", "choose net=mlp, or remove the probe",
+            yield Problem("probe = GradientInversion needs numeric features and a model that ends in a linear layer "
+                          f"with a bias, which task = {plan.experiment.task._title} with net = "
+                          f"{plan.experiment.net._title} does not have", "choose net=mlp, or remove the probe",
                           "task net")
 
-    def scores(self, known: Memory) -> dict[str, float]:
+    def scores(self, known: PartState) -> dict[str, float]:
         return {"rebuilt_psnr": float(known.shared["psnr"])}
 
-    def draw(self, plan: Any, round: int, known: Memory) -> dict[str, View]:
+    def draw(self, plan: Any, round: int, known: PartState) -> dict[str, View]:
         k = known.shared
         client, psnr = int(k["client"]), float(k["psnr"])
         title = "What the server sees"

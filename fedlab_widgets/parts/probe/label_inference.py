@@ -8,7 +8,7 @@ import torch
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.text import listed
-from ...core.types import Memory, Seen, View
+from ...core.types import PartState, Seen, View
 from ...core.user_code.model_head import head_of
 from ...core.world import World
 from .base import Probe
@@ -38,29 +38,29 @@ class LabelInference(Probe):
     needs_classes = True
     when = "when clients have different classes"
 
-    def learn(self, plan: Any, seen: Seen) -> Memory:
+    def learn(self, plan: Any, seen: Seen) -> PartState:
         world, client = plan.world, seen.cohort.ids[:1]
         bias = world.layout.views(seen.way[0])[_bias_name(world) or ""]
         held = torch.bincount(world.shards.y[own_rows(world, int(client))], minlength=len(bias)) > 0
-        return Memory(shared={"client": client, "guessed": (bias > bias.min() / 2).long(), "true": held.long()})
+        return PartState(shared={"client": client, "guessed": (bias > bias.min() / 2).long(), "true": held.long()})
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:
         world, e = plan.world, plan.experiment
         if _bias_name(world) is None:
-            yield Problem("probe = label_inference needs a last layer with a bias and one output per class, but net = "
-                          f"{e.net.name} has none", "choose net=mlp, or remove the probe", "net")
+            yield Problem("probe = LabelInference needs a last layer with a bias and one output per class, but net = "
+                          f"{e.net._title} has none", "choose net=mlp, or remove the probe", "net")
 
     def remarks(self, plan: Any) -> Iterator[str]:
         if len(plan.world.data.labels) == 2:
-            yield ("probe = label_inference always infers that one of two classes is absent; property_inference with "
+            yield ("probe = LabelInference always infers that one of two classes is absent; property_inference with "
                    "of = 'label' estimates their proportions")
 
-    def scores(self, known: Memory) -> dict[str, float]:
+    def scores(self, known: PartState) -> dict[str, float]:
         guessed, true = known.shared["guessed"], known.shared["true"]
         return {"labels_right": float((guessed == true).cpu().double().mean()),
                 "labels_right_if_all": float(true.cpu().double().mean())}
 
-    def draw(self, plan: Any, round: int, known: Memory) -> dict[str, View]:
+    def draw(self, plan: Any, round: int, known: PartState) -> dict[str, View]:
         def named(has: str) -> str:
             labels = [n for n, there in zip(plan.world.data.labels, known.shared[has].tolist(), strict=True) if there]
             return listed(labels) if labels else "none"

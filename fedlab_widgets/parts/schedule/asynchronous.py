@@ -65,8 +65,8 @@ class Asynchronous(Schedule):
 
     def misfits(self, e):
         if not isinstance(e.distribute, LastSent):
-            yield Problem(f"schedule = {self.name} has clients train on stale models, which distribute = "
-                          f"{e.distribute.name} does not store", "set distribute to 'last_sent'", "distribute")
+            yield Problem(f"schedule = {self._title} has clients train on stale models, which distribute = "
+                          f"{e.distribute._title} does not store", "set distribute to 'last_sent'", "distribute")
 
     def moot(self, e):
         return {} if e.aggregate.heeds_weights else {"weights": "identical", "staleness": 0.0}
@@ -74,7 +74,7 @@ class Asynchronous(Schedule):
     def remarks(self, plan):
         rule = plan.experiment.aggregate
         if not rule.heeds_weights:
-            yield (f"aggregate = {rule.name} ignores aggregation weights, so clients that report often have more "
+            yield (f"aggregate = {rule._title} ignores aggregation weights, so clients that report often have more "
                    "influence, and schedule.weights and schedule.staleness have no effect")
 
     def views(self, plan, state, cohort):

@@ -16,7 +16,7 @@ from ...core.user_code.user_objects import user_defines
 from ...core.world import World
 from .base import Sampler
 from .participation import Participation
-from .samplers import Full
+from .samplers import AllClients
 
 
 @part
@@ -56,10 +56,10 @@ class BySize(Sampler):
 
     def misfits(self, e: Any) -> Iterator[str]:
         if getattr(e.schedule, "sampler", None) != self:
-            yield Problem(f"schedule = {e.schedule.name} cannot sample by size",
+            yield Problem(f"schedule = {e.schedule._title} cannot sample by size",
                           "use by_size as the sampler of Synchronous", "schedule")
         if getattr(e.aggregate, "denominator", "") == "expected" and not e.aggregate.equal_weights:
-            yield Problem("schedule.sampler = by_size favours large clients, which aggregate.denominator = 'expected' "
+            yield Problem("schedule.sampler = BySize favours large clients, which aggregate.denominator = 'expected' "
                           "does not allow for", "set aggregate.weights to 'uniform'",
                           "schedule.sampler aggregate.denominator aggregate.weights")
 
@@ -68,7 +68,7 @@ class BySize(Sampler):
             yield f"a run does not call {type(self).__name__}.draw, which lacks the clients' sizes; override select"
 
     def _among(self, clients: int) -> Sampler:
-        return Full() if self.m > clients else self
+        return AllClients() if self.m > clients else self
 
     def phrase(self) -> str:
         return f"{self.m:,} clients, sampled without replacement in proportion to their sizes, participated"

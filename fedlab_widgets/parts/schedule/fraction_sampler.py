@@ -10,7 +10,7 @@ from torch import Tensor
 from ...core.spec.part import part
 from .base import Sampler
 from .participation import Participation
-from .samplers import Fixed
+from .samplers import UniformSampler
 
 ROUNDING = 1e-9  # 0.29 * 100 is just below 29
 
@@ -36,7 +36,7 @@ class FractionSampler(Sampler):
 
     def _among(self, clients: int) -> Sampler:
         count = max(1, math.floor(self.fraction * clients + ROUNDING))
-        return Fixed.model_construct(m=count)._among(clients)
+        return UniformSampler.model_construct(m=count)._among(clients)
 
     def draw(self, eligible: int, round: int, key: Tensor) -> Tensor:
         return self._among(eligible).draw(eligible, round, key)

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 from torch import Tensor
 
-from ...compat.revisions import Change
 from ...core.spec.part import parts_in
 from ...core.user_code.user_objects import runs_user_code, user_defines
 
@@ -18,10 +17,10 @@ if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
 
-def planned_rounds(e: Experiment, sizes: Tensor, revision: int) -> Tensor | None:
+def planned_rounds(e: Experiment, sizes: Tensor) -> Tensor | None:
     """The most rounds [N] of a privacy budget in which the clients of these sizes [N] train; None for all of them."""
     rounds = e.local.optimiser_in_force.rounds_of_budget(e.rounds)
-    if rounds is None or not Change.PLANNED_PARTICIPATION.applies_to(revision) or not _follows_schedule(e):
+    if rounds is None or not _follows_schedule(e):
         return None
     return e.schedule.times_sampled(e.seed, sizes, rounds)
 

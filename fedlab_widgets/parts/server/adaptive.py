@@ -4,7 +4,7 @@ import torch
 from pydantic import Field
 
 from ...core.spec.part import part
-from ...core.types import Memory
+from ...core.types import PartState
 from .base import Server
 
 
@@ -36,14 +36,14 @@ class Adaptive(Server):
 
     def init(self, world):
         zero = torch.zeros(world.sent.width, dtype=world.dtype, device=world.device)
-        return Memory(shared={"m": zero, "v": zero + self.tau**2})
+        return PartState(shared={"m": zero, "v": zero + self.tau**2})
 
     def step(self, world, state, value, memory):
         d = value["update"]
         m = self.beta1 * memory.shared["m"] + (1 - self.beta1) * d
         v = self._sizes(memory.shared["v"], d**2)
         model = state.model + self.lr * world.sent.put(m / (v.sqrt() + self.tau))
-        return model, Memory(shared={"m": m, "v": v})
+        return model, PartState(shared={"m": m, "v": v})
 
     def _sizes(self, v, square):
         if self.rule == "adagrad":

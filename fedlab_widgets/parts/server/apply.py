@@ -6,7 +6,7 @@ from .base import Server
 
 
 @part
-class Apply(Server):
+class ServerSGD(Server):
     """Add the aggregated update to the global model, as in FedAvg.
 
     The model [P] becomes `model + lr * update`. lr = 1 is plain averaging.

@@ -8,7 +8,7 @@ from typing import ClassVar
 from torch import Tensor
 
 from ...core.stages import RoundPart
-from ...core.types import VALUES, Kind, Memory, State
+from ...core.types import VALUES, Kind, PartState, RunState
 from ...core.world import World
 
 
@@ -24,12 +24,13 @@ class Server(RoundPart):
         """How many times an update, and so its noise, enters the model in the long run; 1 if that is unknown."""
         return 1.0
 
-    def init(self, world: World) -> Memory:
+    def init(self, world: World) -> PartState:
         """Create the optimiser's initial state, such as a momentum buffer [D] in `shared`."""
-        return Memory()
+        return PartState()
 
     @abstractmethod
-    def step(self, world: World, state: State, value: dict[str, Tensor], memory: Memory) -> tuple[Tensor, Memory]:
+    def step(self, world: World, state: RunState, value: dict[str, Tensor], memory: PartState) -> tuple[Tensor,
+                                                                                                        PartState]:
         """Compute the new global model.
 
         Args:

@@ -47,7 +47,7 @@ class Extrapolation(fl.Server):
 
     def remarks(self, plan: fl.Plan) -> Iterator[str]:
         if plan.experiment.attack is not None:
-            yield ("server = extrapolation reads the norms of all updates, so a malicious client can raise the "
+            yield ("server = Extrapolation reads the norms of all updates, so a malicious client can raise the "
                    "learning rate even where a robust aggregator rejects its update")
 
     def phrase(self) -> str:

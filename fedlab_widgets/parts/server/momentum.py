@@ -2,13 +2,13 @@ import torch
 from pydantic import Field
 
 from ...core.spec.part import part
-from ...core.types import Memory
+from ...core.types import PartState
 from ..no_effect import switched_off
 from .base import Server
 
 
 @part
-class Momentum(Server):
+class ServerMomentum(Server):
     """Apply the aggregated update with server momentum (FedAvgM).
 
     For the aggregated update d [D], `u = beta u + d` and `model += lr u`, or with `nesterov`, `model += lr (d + beta
@@ -32,13 +32,13 @@ class Momentum(Server):
         return self.lr / (1 - self.beta)
 
     def init(self, world):
-        return Memory(shared={"u": torch.zeros(world.sent.width, dtype=world.dtype, device=world.device)})
+        return PartState(shared={"u": torch.zeros(world.sent.width, dtype=world.dtype, device=world.device)})
 
     def step(self, world, state, value, memory):
         d = value["update"]
         u = self.beta * memory.shared["u"] + d
         way = d + self.beta * u if self.nesterov else u
-        return state.model + self.lr * world.sent.put(way), Memory(shared={"u": u})
+        return state.model + self.lr * world.sent.put(way), PartState(shared={"u": u})
 
     def remarks(self, plan):
         if self.lr == 1:

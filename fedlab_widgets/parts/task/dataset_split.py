@@ -9,9 +9,9 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from ...compat import earlier_datasets
 from ...readers.samples.leaks import shared_id_notes
 from ...readers.samples.splitting import Splitting, drawn_test_set, split
+from ...stored import earlier_datasets
 from .dataset_contents import Contents
 
 if TYPE_CHECKING:

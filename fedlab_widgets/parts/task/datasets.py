@@ -116,7 +116,7 @@ class Datasets(UserObject, Supervised):
     def misfits(self, e: Any) -> Iterable[str]:
         yield from super().misfits(e)
         if self.originals == "texts" and not (e.net.cached_backbone and e.net.cached_backbone.path):
-            yield Problem(f"net = {e.net.name} cannot read the raw texts of task = {self.title!r}",
+            yield Problem(f"net = {e.net._title} cannot read the raw texts of task = {self.title!r}",
                           "choose net=fl.Pretrained(name), or tokenise them in the Dataset or with fl.from_texts",
                           "net")
 

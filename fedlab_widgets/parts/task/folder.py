@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from ...compat.earlier_folders import as_stored
 from ...core.errors import BadInput
 from ...core.identifiers import alike
 from ...core.spec.keywords import keyword_hints
@@ -27,6 +26,7 @@ from ...readers.samples.sample_table import SampleTable
 from ...readers.samples.splitting import Splitting
 from ...readers.unlabelled import is_unlabelled
 from .arrays import Arrays, earlier_read_as, rows_of
+from .folder_arrays import as_stored
 from .objective import Options
 from .origin import read_from
 from .table_task import FEWEST_SAMPLES, Arguments, TableTask, table_task

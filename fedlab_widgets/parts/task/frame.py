@@ -9,7 +9,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from ...compat import earlier_tables
 from ...core.spec.keywords import keyword_hints
 from ...readers import splits
 from ...readers.report import REPORTS, warn_user
@@ -18,6 +17,7 @@ from ...readers.tables import client_tables
 from ...readers.tables.declared_schema import Schema
 from ...readers.tables.read_table import load_table
 from ...readers.tables.table import Table
+from ...stored import earlier_tables
 from .arrays import Arrays, earlier_read_as, put_schema, schema_of
 from .declared_frame import declared_task
 from .declaring import remember_table, schema_call

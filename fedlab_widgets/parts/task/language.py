@@ -153,7 +153,7 @@ class TextTask(Classification):
             return
         if not runs_user_code(e.net) and all(net.name != "hugging_face" for net in (e.net, *parts_in(e.net))):
             name = getattr(self, "tokenizer", "") or "..."
-            yield Problem(f"net = {e.net.name} cannot read the tokens of task = {self.name}",
+            yield Problem(f"net = {e.net._title} cannot read the tokens of task = {self._title}",
                           f"choose net=fl.HuggingFace(path={name!r}), or an adapter around it such as fl.LoRA(of=...)"
                           + f"; fl.Pretrained({name!r}) is far quicker" * (not self.models_language), "net")
 

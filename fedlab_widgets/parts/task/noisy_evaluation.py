@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from ...compat.revisions import Change
 from ...core.notes import Note
 from ...core.spec.problem import Problem
 from ..fairness.releases import accounts_for_statistics
@@ -14,10 +13,10 @@ if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
 
-def evaluates_once(e: Experiment, revision: int) -> bool:
+def evaluates_once(e: Experiment) -> bool:
     """Whether only the last round is evaluated. Counts of every round would each get too much noise to be read."""
     asks_for_curve = e.evaluate.every > 1 or e.evaluate.start > 1 or e.evaluate.monitored
-    return e.task.has_noisy_counts and Change.FEW_NOISY_EVALUATIONS.applies_to(revision) and not asks_for_curve
+    return e.task.has_noisy_counts and not asks_for_curve
 
 
 def noise_problems(e: Experiment, has_classes: bool, has_ids: bool) -> Iterator[Problem]:
@@ -26,7 +25,7 @@ def noise_problems(e: Experiment, has_classes: bool, has_ids: bool) -> Iterator[
         return
     if not accounts_for_statistics(e.local) or dict(e.local)["noise_multiplier"] == 0:
         yield Problem(
-            f"task.noisy_counts takes its epsilon from DP-SGD, and local = {e.local.name} adds no noise",
+            f"task.noisy_counts takes its epsilon from DP-SGD, and local = {e.local._title} adds no noise",
             "use local=fl.PrivateSGD()",
             "local task.noisy_counts",
             [] if dict(e.task).get("noisy_sites") else [{"task.noisy_counts": False}],
@@ -44,11 +43,11 @@ def noise_problems(e: Experiment, has_classes: bool, has_ids: bool) -> Iterator[
 
 def noise_notes(plan: Any) -> Iterator[str]:
     """How to read the metrics of a run with noisy counts."""
-    e, revision = plan.experiment, plan.world.revision
+    e = plan.experiment
     yield Note("the metrics come from counts with noise, which inflates the disparity decomposition")
     if e.evaluate.monitored:
         yield "with task.noisy_counts, noise may decide which round seems best; train a fixed number of rounds instead"
-    if evaluates_once(e, revision):
+    if evaluates_once(e):
         yield Note("only the last round is evaluated; set evaluate.every to spend half of that budget on a curve")
     if e.local.protects_persons:
         yield Note("in the metrics, a validation or test sample stands for one person, whose rows share that weight")

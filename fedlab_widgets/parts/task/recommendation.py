@@ -19,7 +19,7 @@ from ...core.data.headline import Headline
 from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.spec.problem import Problem
-from ...core.types import State
+from ...core.types import RunState
 from ...core.world import World
 from .base import Task
 from .ranking_metrics import recall_and_ndcg, top_items
@@ -91,13 +91,13 @@ class Recommendation(Task):
         yield from Task.problems_with_data(self, plan)
         e = plan.experiment
         if e.task == self and e.partition.name != "natural":
-            yield Problem(f"partition = {e.partition.name} would spread a user's interactions over several clients",
+            yield Problem(f"partition = {e.partition._title} would spread a user's interactions over several clients",
                           "in recommendation each user is one client, so set partition to 'natural'", "partition")
 
     def remarks(self, plan: Plan) -> Iterator[str]:
         e, items = plan.experiment, plan.world.data.outputs
         if e.task == self and not hasattr(e.local, "item_scores") and not plan.world.reads_tokens:
-            yield (f"net = {e.net.name} reads the user's index as a number and cannot learn preferences from it; "
+            yield (f"net = {e.net._title} reads the user's index as a number and cannot learn preferences from it; "
                    "choose the method federated-mf, graphhash or g-rank")
         if self.k >= items:
             yield f"task.k = {self.k} covers all {items:,} items, so recall is always 1; lower it"
@@ -111,7 +111,7 @@ class Recommendation(Task):
                         "On each user's test items, averaged over users. Known items are not ranked.",
                         beside=Headline(f"popularity_{name}", "Most popular items"))
 
-    def evaluate_models(self, plan: Plan, state: State) -> tuple[dict[str, float], list[float]]:
+    def evaluate_models(self, plan: Plan, state: RunState) -> tuple[dict[str, float], list[float]]:
         world, scorer = plan.world, partial(self.scores, plan, state)
         counts = self.popularity(world)
         popular = self.test_metrics(world, lambda users: counts.expand(len(users), -1))
@@ -119,13 +119,13 @@ class Recommendation(Task):
         return (self.test_metrics(world, scorer) | {f"popularity_{name}": value for name, value in popular.items()},
                 by_client[:, list(METRICS).index(self.primary_metric)].tolist())
 
-    def evaluate_client_tests(self, plan: Plan, state: State) -> list[float]:
+    def evaluate_client_tests(self, plan: Plan, state: RunState) -> list[float]:
         scorer = partial(self.scores, plan, state)
         by_client = self._measured(plan.world, scorer, plan.panel, "test", ("train", "validation"))
         return by_client[:, list(METRICS).index(self.primary_metric)].tolist()
 
     @torch.no_grad()
-    def scores(self, plan: Plan, state: State, users: Tensor) -> Tensor:
+    def scores(self, plan: Plan, state: RunState, users: Tensor) -> Tensor:
         """Compute the run's scores [K, items] of all items for the user indices [K], on the CPU."""
         world, local = plan.world, plan.experiment.local
         if hasattr(local, "item_scores"):

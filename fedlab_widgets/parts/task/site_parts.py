@@ -16,8 +16,9 @@ from ...core.user_code.user_objects import UserObject, is_custom_class, runs_use
 
 ALLOWED = {slot: frozenset(names.split()) for slot, names in {
     "task": "site_tables", "partition": "natural", "net": "logistic mlp branches model_file", "network": "instant",
-    "schedule": "lockstep", "sampler": "full fixed fraction_sampler poisson in_turn by_size",
-    "distribute": "broadcast keep_layers",
+    "schedule": "synchronous",
+    "sampler": "all_clients uniform_sampler fraction_sampler poisson_sampler round_robin by_size",
+    "distribute": "broadcast local_layers",
     "local": """sgd adam adam_w private_sgd head_then_body least_loss ordered_dropout sub_models fedala fedbabu fedlc
         fedntd fedrod gce lg_fedavg per_fedavg pfedme""",
     "correct": """contrastive control_variate dynamic_regulariser l1_penalty normalise_steps prototypes proximal
@@ -25,12 +26,12 @@ ALLOWED = {slot: frozenset(names.split()) for slot, names in {
     "personalise": "fine_tune mixture own_model",
     "fairness": """afl fair_batch fair_thresholds fair_weights parity_penalty parity_prices prop_fair qffl reweigh
         steer term worst_group""",
-    "encode": """update drive float16 float4 log_byte low_rank nonzero one_branch quantise random_mask
+    "encode": """uncompressed drive float16 float4 log_byte low_rank nonzero one_branch quantise random_mask
         seeded_projection sign ternary top_k""",
     "aggregate": """mean median bucketing bulyan by_branch centred_clipping fed_mgda flag fltrust fools_gold
         geometric_median krum majority_sign mean_around_median nearest_neighbour_mixing norm_clipping pcb_merging
         reputation trimmed_mean""",
-    "server": "apply adaptive extrapolation momentum", "evaluate": "accuracy decomposition gaps"}.items()}
+    "server": "server_sgd adaptive extrapolation server_momentum", "evaluate": "accuracy decomposition gaps"}.items()}
 SERVER_SLOTS = ("aggregate", "server", "sampler", "evaluate")
 ONLY_DP_SGD = "sites run no mechanism but DP-SGD, and a simulation of this one on the server would protect nothing"
 SIMULATED = "it exists only to be simulated"
@@ -70,9 +71,9 @@ def unsupported(e: Any) -> Iterator[Problem]:
             reason = REASONS.get(part.slot, "it needs samples or messages that sites do not exchange")
         else:
             continue
-        yield Problem(f"{path} = {part.name} does not run on real sites: {reason}", fix, path)
+        yield Problem(f"{path} = {part._title} does not run on real sites: {reason}", fix, path)
     if e.local.protected_unit and e.personalise is not None:
-        yield Problem(f"personalise = {e.personalise.name} trains outside a site's privacy ledger", "remove it",
+        yield Problem(f"personalise = {e.personalise._title} trains outside a site's privacy ledger", "remove it",
                       "personalise")
     if e.local.protected_unit and (clip := dict(e.local).get("clip") or 1) < 1e-6:
         yield Problem(f"local.clip = {clip:g} is so small that a gradient's norm could underflow and escape it",

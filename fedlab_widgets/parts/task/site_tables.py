@@ -142,7 +142,7 @@ class SiteTables(Classification):
 
     def load(self) -> Data:
         if (schema := self.table) is None or not self.clients:
-            raise BadInput("task = site_tables has no sites; use study.task, after fl.Sites.create or fl.Sites.local")
+            raise BadInput("task = SiteTables has no sites; use study.task, after fl.Sites.create or fl.Sites.local")
         if (total := sum(map(sum, (*self.counts, *self.test_counts)))) > MAX_SAMPLES:
             raise BadInput(f"the sites have {total:,} samples; use at most {MAX_SAMPLES:,}")
         labels, groups = schema.outputs, len(schema.groups)

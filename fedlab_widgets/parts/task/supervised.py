@@ -170,7 +170,7 @@ class Supervised(Classification):
 
     def misfits(self, e: Any) -> Iterable[str]:
         if self.lacks_targets and not e.net.own_task:
-            yield Problem(f"the task has no targets, and net = {e.net.name} needs them", "give y or an outcome, "
+            yield Problem(f"the task has no targets, and net = {e.net._title} needs them", "give y or an outcome, "
                           'or cluster the samples with fl.recipe("k-means").changed(task=..., partition="iid")',
                           "task net")
         yield from incompatibilities(e, self.kind)

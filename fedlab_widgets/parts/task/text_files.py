@@ -9,7 +9,6 @@ from typing import Any, ClassVar, Literal
 
 from pydantic import Field
 
-from ...compat import earlier_texts
 from ...core.data.client_data import Data
 from ...core.errors import BadInput
 from ...core.spec.part import OMIT_DEFAULT, part
@@ -25,6 +24,7 @@ from ...readers.text.text_input import read_corpus
 from ...readers.text.text_records import Reading, records_of
 from ...readers.text.text_report import TextReport
 from ...readers.text.text_samples import data_of, token_samples
+from ...stored import earlier_texts
 from .language import TextTask
 from .text_table import Tokenised, tokenised
 from .texts import CONTEXT, LONGEST

@@ -11,7 +11,6 @@ import numpy as np
 import torch
 from pydantic import Field
 
-from ...compat import earlier_texts
 from ...core.data.client_data import Data
 from ...core.errors import BadInput
 from ...core.spec.keywords import keyword_hints
@@ -27,6 +26,7 @@ from ...readers.text.text_formats import Format
 from ...readers.text.text_input import read_corpus
 from ...readers.text.text_samples import data_of, token_samples
 from ...readers.text.tokenizer import portable_name
+from ...stored import earlier_texts
 from . import array_fields, arrays
 from .array_reader import from_arrays
 from .array_store import kept

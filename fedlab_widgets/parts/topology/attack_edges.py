@@ -22,7 +22,7 @@ class AttackEdges(Topology):
 
     The edges [2, E] are those of the topology `of` among the first H = N - `made_up` clients, plus `links` edges from
     each Sybil to these, spread as evenly as possible. Sybils are not linked to each other. To make them attack, list
-    the IDs H to N - 1 in `attack.liars`.
+    the IDs H to N - 1 in `attack.malicious`.
 
     Raises BadInput if H is below 2 or below `links`, or if `of` is infeasible.
 

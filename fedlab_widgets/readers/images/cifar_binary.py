@@ -61,7 +61,7 @@ def refuse_pickles(folder: Path, files: Sequence[File]) -> None:
         if version.pickles <= {file[-1] for file in files}:
             raise BadInput(f"path = {folder.name!r} contains {version.title} as pickles, which can run code and are "
                            f"never opened; download its binary version instead, {version.archive}, or use "
-                           f"fl.Cifar{version.title[6:]}().download()")
+                           f"fl.CIFAR{version.title[6:]}().download()")
 
 
 def read_cifar(folder: Path, version: Version, label: str | None) -> Pictures:

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from textwrap import fill
 from typing import TYPE_CHECKING
 
-from ...core.spec.aliases import public_path
 from ...core.spec.guarantee import Guarantee, with_trust
 from ...drawing.html_table import html_table, tag
 from ..report.run_metrics import TOTALS
@@ -97,7 +96,7 @@ class Difference:
         return str(tag("div", *above, html_table(HEADERS, self._cells(self._printed)), below, style="max-width:52rem"))
 
     def _heading(self) -> list[str]:
-        changes = [f"Changed {public_path(path)}: {old} → {new}" for path, (old, new) in self.changes.items()]
+        changes = [f"Changed {path}: {old} → {new}" for path, (old, new) in self.changes.items()]
         texts = changes or ["No setting was found to differ."]
         if self.obstacle:
             return [*texts, f"No verdict. {self.obstacle}"]

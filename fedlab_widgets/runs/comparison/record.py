@@ -23,6 +23,7 @@ from ...core.spec.part import Part, parts_in
 from ...disparity.group_gaps import Rate, tiny_groups
 from ...engine.metrics.early_stopping import Monitor, selects_model
 from ...experiments.experiment import Experiment
+from ...stored.migration import migrated
 from ..privacy.privacy_guarantees import privacy_guarantees
 from ..report.headline_metric import headlines_of
 from ..report.predictions import favourable_of, group_counts
@@ -65,7 +66,7 @@ class Record:
         except BadInput:
             record = cls(None, run.events)
         record.selected_round = run.selected_round
-        record.stored_spec = json.loads((run.path / SPEC).read_bytes())
+        record.stored_spec = migrated(json.loads((run.path / SPEC).read_bytes()))
         return record
 
     @cached_property

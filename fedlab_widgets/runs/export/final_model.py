@@ -73,12 +73,12 @@ def final_model(run: StoredRun, client: int | str | None, best: bool, thresholds
         net = net.plugged_in() if plugged_in else net.net
         description = "owner's full model" if plugged_in else EMULATOR
     elif plugged_in:
-        raise BadInput(f"plugged_in = True needs net = offsite, and this run has net = {e.net.name}; leave it out")
+        raise BadInput(f"plugged_in = True needs net = Offsite, and this run has net = {e.net._title}; leave it out")
     # The full model of an offsite run is evaluated without the emulator's thresholds.
     offsets = _offsets(folder, checkpoint, e, start, client) if thresholds and not plugged_in else None
     if client is None and not e.local.has_global_model:
-        warnings.warn(f"local = {e.local.name} trains some layers only on the clients. Without client= they have their "
-                      "initial weights", stacklevel=3)
+        warnings.warn(f"local = {e.local._title} trains some layers only on the clients. Without client= they have "
+                      "their initial weights", stacklevel=3)
     elif client is None and (e.distribute.keeps_models or e.personalised):
         warnings.warn(f"this run's {start.metric} is that of each client's personalised model. Without client= you get "
                       f"the {'average of their weights' if e.distribute.keeps_models else 'global model'}, which is "
@@ -117,7 +117,7 @@ def _selector(e: Experiment) -> Callable[[Any], Tensor]:
 
 def _offsets(folder: RunFolder, checkpoint: str, e: Experiment, start: Started, client: int | None) -> Tensor | None:
     """The thresholds that were chosen after training, of this client alone; None if there are none."""
-    place = next((i for i, part in enumerate(e.fairness) if part.decides), None)
+    place = next((i for i, part in enumerate(e.fairness) if part.post_processes), None)
     if place is None:
         return None
     each = folder.tensor(f"memory/fairness/shared/{place}.server answers", checkpoint=checkpoint)

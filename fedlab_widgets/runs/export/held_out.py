@@ -15,7 +15,7 @@ from ...core.data.scores import Scores, joined
 from ...core.errors import BadInput
 from ...core.threads import one_thread
 from ...engine.metrics.client_tests import client_of_test_samples
-from ...engine.metrics.evaluation import predict_alike, scored_clients, tested_clients
+from ...engine.metrics.evaluation import predict_alike, tested_clients
 from ...engine.metrics.held_out import held_out_batches
 from ...parts.task.recommendation import Recommendation
 from ..report.headline_metric import headlines_of
@@ -92,7 +92,7 @@ def held_out(run: StoredRun, on: str | None, client: int | None, checkpoint: str
         plan, state = restored(RunFolder(run.path), e, checkpoint)
         warn_if_behind(run, checkpoint, state.round)
         data, shards, offsets = plan.world.data, plan.world.shards, plan.logit_offsets(state)
-        alike, included = predict_alike(plan, offsets), scored_clients(plan, state)
+        alike, included = predict_alike(plan, offsets), plan.scored_clients
         if on is None:
             validates = bool((shards.rows > shards.train).any())
             on = "validation" if validates and (client is not None or not alike or not len(data.test_y)) else "test"

@@ -80,15 +80,15 @@ def _model(source) -> tuple[nn.Module, int]:
     task = getattr(e, "task", None)
     on_austen = isinstance(task, Austen)
     if not on_austen and not (task and any(isinstance(part, HuggingFace) for part in parts_in(e))):
-        what = f"{type(source).__name__} with task = {task.name}" if task is not None else type(source).__name__
+        what = f"{type(source).__name__} with task = {task._title}" if task is not None else type(source).__name__
         raise BadInput(f"a {what} cannot generate text; pass a run or an experiment with task=austen or "
                        "net=hugging_face, or its model")
     net = cpu_world(e).net if e is source else source.model()
     if not on_austen:
         if (context := context_of(net)) is None:
-            raise BadInput(f"task = {task.name} trains a classifier, which cannot generate text; use run.predict")
+            raise BadInput(f"task = {task._title} trains a classifier, which cannot generate text; use run.predict")
         return net, context
     if task.tokenizer and not language_model(net):
-        raise BadInput(f"net = {e.net.name} cannot generate the tokens of task.tokenizer = {task.tokenizer!r}; choose "
-                       "net=hugging_face, or leave the tokenizer out")
+        raise BadInput(f"net = {e.net._title} cannot generate the tokens of task.tokenizer = {task.tokenizer!r}; "
+                       "choose net=hugging_face, or leave the tokenizer out")
     return net, task.context

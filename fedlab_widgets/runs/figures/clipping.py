@@ -13,7 +13,7 @@ from torch import Tensor
 from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.threads import one_thread
-from ...core.types import State
+from ...core.types import RunState
 from ...core.user_code.cpu_only import cpu_only
 from ...drawing.chart import Axis, Chart, Label, Mark, Segments
 from ...drawing.short_names import shortened
@@ -34,7 +34,7 @@ def clipping(run: StoredRun, _: str) -> tuple[Chart, dict[str, Any]]:
     e = run.experiment
     clip = dict(e.local.optimiser_in_force).get("clip")
     if e.local.protected_unit != "sample" or clip is None:
-        raise BadInput(f"figure = 'clipping' needs DP-SGD, but local = {e.local.name}; use local=fl.SGD().private()")
+        raise BadInput(f"figure = 'clipping' needs DP-SGD, but local = {e.local._title}; use local=fl.SGD().private()")
     if e.local.protects_persons:
         raise BadInput(
             "figure = 'clipping' shows samples' gradients, but local.unit = 'person' clips their mean; "
@@ -57,7 +57,7 @@ def clipping(run: StoredRun, _: str) -> tuple[Chart, dict[str, Any]]:
     return Chart(across, up, marks, height=28 * len(shown) + 20, note=note), table.to_dict("list")
 
 
-def _rows(plan: Plan, state: State, clip: float) -> Iterator[dict[str, Any]]:
+def _rows(plan: Plan, state: RunState, clip: float) -> Iterator[dict[str, Any]]:
     world, shards = plan.world, plan.world.shards
     clients = torch.repeat_interleave(shards.train)
     indices = shards.offsets[clients] + torch.arange(len(clients)) - (shards.train.cumsum(0) - shards.train)[clients]
@@ -78,7 +78,7 @@ def _rows(plan: Plan, state: State, clip: float) -> Iterator[dict[str, Any]]:
         }
 
 
-def _gradient_norm(plan: Plan, state: State, client: Tensor, index: Tensor) -> Tensor:
+def _gradient_norm(plan: Plan, state: RunState, client: Tensor, index: Tensor) -> Tensor:
     """Of the task's loss on one sample, without the class weights that follow clipping."""
     world, classes = replace(plan.world, fairness=()), private_class_weights(plan.world)
     weights = plan.start_models(state, client[None])

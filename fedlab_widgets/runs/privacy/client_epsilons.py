@@ -53,11 +53,11 @@ def client_epsilons(run) -> pd.DataFrame:
     """
     from ...core.events import RoundEnded, Started
     from ...parts.local.private_sgd import PrivateSGD
-    from ...parts.privatise.local_noise import LocalNoise
+    from ...parts.privatise.local_noise import LocalDP
 
     e, table = run.experiment, run.clients
     per_sample = isinstance(local := e.local.optimiser_in_force, PrivateSGD)
-    if not (per_sample or isinstance(e.privatise, LocalNoise)):
+    if not (per_sample or isinstance(e.privatise, LocalDP)):
         raise BadInput(f"{run.path} has no per-client privacy accounting: it has local = {e.local!r} and privatise "
                        f"= {e.privatise!r}; run it with local=fl.PrivateSGD() or privatise=fl.LocalDP()")
     if not len(table):

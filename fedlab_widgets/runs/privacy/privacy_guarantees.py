@@ -7,13 +7,13 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ...compat.privacy_corrections import caveats, correction
 from ...core.errors import BadInput
 from ...core.events import Event, Warned
 from ...core.notes import PrivacyNote
 from ...core.spec.guarantee import SIDE_CHANNEL, UNCHECKED, WRONG, Caveat, Guarantee
 from ...engine.privacy.privacy_record import PrivacyRecord
 from ...experiments.experiment import Experiment
+from ...stored.privacy_corrections import caveats, correction
 from ..store.stored_run import StoredRun
 
 if TYPE_CHECKING:

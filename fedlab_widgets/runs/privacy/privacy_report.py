@@ -9,7 +9,6 @@ from dataclasses import asdict, dataclass, field, replace
 from html import escape
 from typing import TYPE_CHECKING, Literal
 
-from ...compat.revisions import REVISION, Change
 from ...core.errors import BadInput
 from ...core.events import Event, RoundEnded
 from ...core.messages import BUFFERS, UPDATE, Message, Protection
@@ -176,7 +175,7 @@ def privacy_report(source: Experiment | Run, events: Sequence[Event] | None = No
     guarantees, sent = privacy_guarantees(source, events), _uploaded(e, events)
     warnings = tuple(dict.fromkeys(g.warning for g in guarantees if g.warning)) or tuple(privacy_conflicts(e))
     training = [g for g in guarantees if g.slot in ("privatise", "local")]
-    disclosures = (*_messages(e, sent, training, bool(warnings), PrivacyRecord(e, events).revision),
+    disclosures = (*_messages(e, sent, training, bool(warnings), PrivacyRecord(e, events).masks_statistics),
                    *_metadata(e, training), *_preprocessing(e),
                    *_other_uses(e, sent), *_simulation(e, guarantees, events))
     notes = [text for g in guarantees for kind, text in g.caveats if kind != GIVEN]
@@ -254,13 +253,14 @@ def _uploaded(e: Experiment, events: Sequence[Event]) -> Counter[str] | None:
 
 
 def _messages(e: Experiment, sent: Counter[str] | None, training: list[Guarantee], void: bool,
-              revision: int = REVISION) -> Iterator[Disclosure]:
+              masks_statistics: bool = True) -> Iterator[Disclosure]:
     known = declared_messages(e) | {m.kind: m for m in BUFFER_MESSAGES}
-    if not Change.MASKED_STATISTICS.applies_to(revision):
+    if not masks_statistics:
         for kind in (release.demand.name for release in releases_of(e) if release.masked):
             known[kind] = replace(known[kind], protection=known[kind].protection - {Protection.SECURE_AGGREGATION})
     alike = known.get("messages", Message(""))   # how a method declares those that it names only when it sends them
-    by_code = (Message(kind, content=f"what local = {e.local.name} sends under this name", protection=alike.protection)
+    by_code = (Message(kind, content=f"what local = {e.local._title} sends under this name",
+                       protection=alike.protection)
                for kind in sent or () if kind not in known)
     for m in (*known.values(), *by_code):
         # The engine's optional messages are listed only if they occurred.

@@ -23,7 +23,7 @@ from ...experiments.supplied import SUPPLIED
 
 Settings = Mapping[str, Any]   # dotted path -> a value that JSON knows; of a part its name, and its fields below that
 
-FIRST = ("name", "aggregate", "attack.liars", "attack.malicious_count", "attack", "privatise", "encode", "local",
+FIRST = ("name", "aggregate", "attack.malicious", "attack.malicious_count", "attack", "privatise", "encode", "local",
          "partition")   # in a name
 NO_NUMBERS = ("evaluate", "schema", AUTO, CUSTOM_PARTS)   # readings change nothing that is read
 OWN_SETTINGS = {name: fields for (_, name), fields in SUPPLIED.items()}
@@ -43,7 +43,7 @@ def settings(spec: Mapping[str, Any]) -> dict[str, Any]:
     """A spec by dotted paths, as they are given to `Experiment.changed`; liars are there where nobody lies too.
 
     >>> found = settings({"aggregate": {"part": "krum", "f": 1}, "attack": None, "rounds": 3})
-    >>> found["aggregate"], found["aggregate.f"], found["attack.liars"], found["rounds"]
+    >>> found["aggregate"], found["aggregate.f"], found["attack.malicious"], found["rounds"]
     ('krum', 1, None, 3)
     """
     found: dict[str, Any] = {}
@@ -51,7 +51,7 @@ def settings(spec: Mapping[str, Any]) -> dict[str, Any]:
         if name not in NO_NUMBERS:
             _lay_out(name, value, found)
     if "attack" in found and found["attack"] is None:
-        found["attack.liars"] = None
+        found["attack.malicious"] = None
         del found["attack"]
     for path, value in spec[AUTO].items() if isinstance(spec.get(AUTO), dict) else ():
         if isinstance(value, (int, float)) and found.get(path) == value:
@@ -124,8 +124,8 @@ def names(runs: Sequence[Settings], apart: Iterable[str] = ()) -> list[str]:
     run's name: a mean is told where there is a median and all else is the same. `apart`: settings that are told
     elsewhere.
 
-    >>> one = {"name": "fedavg", "aggregate": "mean", "attack.liars": (0, 1), "attack": "sign_flip"}
-    >>> names([one, one | {"aggregate": "median"}, {"name": "fedavg", "aggregate": "mean", "attack.liars": None}])
+    >>> one = {"name": "fedavg", "aggregate": "mean", "attack.malicious": (0, 1), "attack": "sign_flip"}
+    >>> names([one, one | {"aggregate": "median"}, {"name": "fedavg", "aggregate": "mean", "attack.malicious": None}])
     ['mean, 2 malicious clients', 'median, 2 malicious clients', 'no attack']
     """
     paths = [path for path in differing_choices(runs) if path.split(".")[0] not in apart]
@@ -156,7 +156,7 @@ def names(runs: Sequence[Settings], apart: Iterable[str] = ()) -> list[str]:
 def other_is_given(run: Settings, path: str) -> bool:
     """Whether a field is empty for its alternative: "no noise" would be untrue of a run with an epsilon.
 
-    >>> names([{"privatise": "gaussian", "privatise.epsilon": epsilon, "privatise.noise_multiplier": noise}
+    >>> names([{"privatise": "central_dp", "privatise.epsilon": epsilon, "privatise.noise_multiplier": noise}
     ...        for epsilon, noise in ((3, None), (None, 2))])
     ['epsilon 3', 'noise 2']
     """
@@ -206,7 +206,7 @@ def called(path: str) -> str:
 def worded(path: str, values: Iterable[Any]) -> dict[Any, str]:
     """Each value of a setting in a few words that tell it from the others.
 
-    >>> worded("attack.liars", [(0, 1), 0.2, None])
+    >>> worded("attack.malicious", [(0, 1), 0.2, None])
     {'[0, 1]': '2 malicious clients', 0.2: '20% malicious clients', None: 'no attack'}
     """
     values = {hashable(value): value for value in values}
@@ -216,7 +216,7 @@ def worded(path: str, values: Iterable[Any]) -> dict[Any, str]:
 
 
 def _short(path: str, value: Any) -> str:
-    if path == "attack.liars":
+    if path == "attack.malicious":
         if value is None:
             return "no attack"
         if isinstance(value, tuple):

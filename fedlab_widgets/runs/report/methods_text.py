@@ -27,7 +27,7 @@ from ...engine.privacy.privacy_record import PrivacyRecord
 from ...parts.fairness.releases import fairness_phrase
 from ...parts.local.private_settings import without_noise
 from ...parts.privatise.correlated_noise import CorrelatedNoise
-from ...parts.schedule.samplers import Full
+from ...parts.schedule.samplers import AllClients
 from ..privacy.participation import verify_participation
 from ..privacy.privacy_account import account, joint_epsilon
 from ..privacy.privacy_guarantees import guarantees_of
@@ -351,7 +351,7 @@ def _left_out(schedule, clients) -> str:
     if not some or len(some) == clients:
         return ""
     of = f"Of the {f'{clients:,} ' if clients else ''}clients, {len(some):,}"
-    if isinstance(schedule.sampler, Full) and not schedule.dropout:
+    if isinstance(schedule.sampler, AllClients) and not schedule.dropout:
         return f"{of} participated, {'all of them ' if len(some) > 1 else ''}in every round. "
     were = "were" if len(some) > 1 else "was"
     these = "these" if len(some) > 1 else "this one"

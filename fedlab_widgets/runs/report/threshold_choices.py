@@ -17,11 +17,11 @@ from ...core.errors import BadInput
 from ...core.evaluation.blocks import Batch
 from ...core.round_state import Round
 from ...core.threads import one_thread
-from ...core.types import State
+from ...core.types import RunState
 from ...core.user_code.cpu_only import cpu_only
 from ...disparity.criteria import comparable, criterion_key
 from ...disparity.group_gaps import group_rates, largest_gap
-from ...engine.metrics.evaluation import predict_alike, scored_clients
+from ...engine.metrics.evaluation import predict_alike
 from ...engine.metrics.held_out import held_out_batches
 from ...engine.plan import Plan, prepare
 from ...experiments.experiment import Experiment
@@ -44,7 +44,7 @@ WITHOUT_SELECTION = {"evaluate.patience": None, "evaluate.target": None, "evalua
 
 def with_scope(e: Experiment, scope: str, gap: str) -> tuple[Fairness, ...]:
     """The experiment's mitigations with default thresholds of this scope in the place of its own, or with "none"."""
-    others = tuple(part for part in e.fairness if not part.decides)
+    others = tuple(part for part in e.fairness if not part.post_processes)
     return others if scope == "none" else (*others, FairThresholds.model_validate({"scope": scope, "gap": gap}))
 
 
@@ -84,7 +84,7 @@ def _table(run: StoredRun, gap: str, checkpoint: str) -> pd.DataFrame:
                 refusals.append(refusal)
         if len(refusals) == len(scopes):
             raise refusals[0]
-        batches = [*held_out_batches(plan, state, "validation", scored_clients(plan, state), predict_alike(plan, None))]
+        batches = [*held_out_batches(plan, state, "validation", plan.scored_clients, predict_alike(plan, None))]
         if not batches:
             raise BadInput("local gaps need the clients' validation samples; create the task with validation=0.2")
         counts = {scope: _counts(plan, batches, each) for scope, each in offsets.items()}
@@ -95,7 +95,7 @@ def _table(run: StoredRun, gap: str, checkpoint: str) -> pd.DataFrame:
     return frame
 
 
-def _offsets(plan: Plan, state: State, scope: str, gap: str) -> tuple[Tensor, str]:
+def _offsets(plan: Plan, state: RunState, scope: str, gap: str) -> tuple[Tensor, str]:
     """The thresholds [K, groups, ...] that a run would choose for this model, and its warning."""
     e = plan.experiment.changed(fairness=with_scope(plan.experiment, scope, gap), **WITHOUT_SELECTION)
     mitigated = prepare(e, replace(plan.world, fairness=e.fairness, releases=releases_of(e)))

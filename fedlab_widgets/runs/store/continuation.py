@@ -1,31 +1,69 @@
-"""The private runs that open, but must not train further."""
+"""A stored run always opens, but trains further only if today's code means the same by its settings.
+
+When a release changes what some setting does, raise `REVISION`, and add to `_reasons` for the runs that use it.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from ...core.errors import BadInput
-from ...core.events import Event, RoundEnded, Shown
+from ...core.events import Event, RoundEnded, Shown, Started
+from ...core.version import REVISION, revision_of
 from ...engine.privacy.privacy_record import PrivacyRecord
 from ...experiments.experiment import Experiment
-from ...experiments.privacy_checks import budget_problems
+from .stored_run import StoredRun
 
-NEW_RUN = "It still opens. To train it again, start a new run; in a sweep, delete this folder and repeat the call"
+NEW_RUN = "fl.open_run still reads it. To train it again, call fl.run(run.experiment)"
+OLDEST_REVISION = 10  # that of version 0.9; earlier runs differ in too many ways to list
 
 
-def check_privacy(folder: Path, e: Experiment, known: Sequence[Event], checkpoint: int) -> None:
-    """Raise BadInput if the run's guarantee would not hold after training on from the round `checkpoint`."""
-    for problem in budget_problems(e):
-        raise BadInput(f"{folder} cannot continue: {problem}")
-    if not e._has_secret_noise or e.task.at_sites:  # a site repeats its stored replies, which costs no privacy
-        return
-    record = PrivacyRecord(e, known)
-    if record.start and not record.has_secret_noise and any(g.spent and g.seeded for g in record.guarantees()):
-        raise BadInput(f"{folder} cannot continue: it began with seeded noise, and noise is now secret. {NEW_RUN}")
+def why_outdated(e: Experiment | None, known: Sequence[Event]) -> str:
+    """Why a run with these events must not train further, or "". Its experiment is None if a class is missing."""
+    start = next((event for event in known if isinstance(event, Started)), None)
+    return next(_reasons(e, start, known), "") if start else ""
+
+
+def why_run_is_outdated(run: StoredRun) -> str:
+    """`why_outdated` for a run as it is stored."""
+    e = None
+    with suppress(BadInput):
+        e = run.experiment
+    return why_outdated(e, run.events)
+
+
+def refuse_outdated(e: Experiment, known: Sequence[Event]) -> None:
+    """Raise BadInput if a run must not train further."""
+    if why := why_outdated(e, known):
+        raise BadInput(f"this run cannot continue: {why}. {NEW_RUN}")
+
+
+def refuse_repeated_round(folder: Path, e: Experiment, known: Sequence[Event], checkpoint: int) -> None:
+    """Raise BadInput if training on from the round `checkpoint` would release a recorded round a second time."""
     last = max((event.round for event in known if isinstance(event, (RoundEnded, Shown))), default=0)
-    if last > checkpoint:
+    if last > checkpoint and _draws_secret_noise(e):
         raise BadInput(
             f"{folder} cannot continue: round {last} has no checkpoint, and repeating it with new secret noise would "
-            f"spend its budget twice. {NEW_RUN}"
+            f"spend its budget twice. {NEW_RUN}; in a sweep, delete this folder and repeat the call"
         )
+
+
+def _reasons(e: Experiment | None, start: Started, known: Sequence[Event]) -> Iterator[str]:
+    if not OLDEST_REVISION <= revision_of(start.settings) <= REVISION:
+        version = start.settings.get("fedlab_widgets", "0.1")
+        yield f"it began with version {version}, which trained differently"
+    if e is None or not e.is_private:
+        return
+    from ...experiments.privacy_checks import budget_problems  # other runs need no accountant
+
+    yield from budget_problems(e)
+    record = PrivacyRecord(e, known)
+    has_changed = _draws_secret_noise(e) and not record.has_secret_noise
+    if has_changed and any(guarantee.spent and guarantee.seeded for guarantee in record.guarantees()):
+        yield "it began with seeded noise, and noise is now secret"
+
+
+def _draws_secret_noise(e: Experiment) -> bool:
+    return e._has_secret_noise and not e.task.at_sites  # a site repeats its stored replies, which costs no privacy

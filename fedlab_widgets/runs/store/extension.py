@@ -8,7 +8,6 @@ from numbers import Integral
 from ...core.accounting.budget import Timing
 from ...core.errors import BadInput
 from ...core.events import Event, Started, Stopped
-from ...core.spec.aliases import public_name
 from ...core.spec.part import parts_in
 from ...engine.carry_over import with_budget_rounds
 from ...experiments.editing import continued
@@ -46,7 +45,7 @@ def extended(experiment: Experiment, rounds: int, events: Sequence[Event]) -> Ex
     for part in parts_in(e):
         if reason := part.depends_on_rounds():
             raise BadInput(f"rounds = {rounds}: this run cannot be extended, because of {part.slot} = "
-                           f"{public_name(type(part))}: {reason}; start a new run with "
+                           f"{part._title}: {reason}; start a new run with "
                            f"experiment.changed(rounds={rounds})")
     if e.rounds % e.evaluate.every and any(part.protected_unit for part in e.evaluate.readings):
         raise BadInput(f"rounds = {rounds}: this run cannot be extended, because its last private evaluation was off "

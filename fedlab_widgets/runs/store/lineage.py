@@ -13,6 +13,7 @@ from ...experiments.experiment import Experiment
 from ...experiments.labels import part_label, path_label
 from ...experiments.paths import differences, shown_at
 from ...experiments.supplied import is_supplied
+from ...stored.migration import migrated_path
 from . import event_log
 from .run_folder import PARENT, RunFolder
 
@@ -54,7 +55,8 @@ def _text(value: Any) -> str:
 
 def marker(point: Branched, e: Experiment) -> str:
     """A short label for the changes of a branch, in the words of the lab's menus."""
-    said = [f"{translate_label(path_label(e, path))}: {translate_label(new)}" for path, new in point.changes.items()]
+    changes = {migrated_path(path): new for path, new in point.changes.items()}
+    said = [f"{translate_label(path_label(e, path))}: {translate_label(new)}" for path, new in changes.items()]
     return shorten(", ".join(said) or translate("no change"), LONGEST, placeholder="…")
 
 

@@ -26,7 +26,7 @@ def refuse_kept_samples(e: Experiment) -> None:
     for part in () if e.task._may_record_samples else parts_in(e):
         if part._state_holds_samples:
             raise BadInput(
-                f"{part.slot} = {part.name} keeps samples, which its checkpoints would copy into the run folder; to "
+                f"{part.slot} = {part._title} keeps samples, which its checkpoints would copy into the run folder; to "
                 "allow that, read the data with keep_rows=True"
             )
 

@@ -23,7 +23,6 @@ import torch
 from pydantic import ValidationError
 from safetensors import SafetensorError
 
-from ...compat.earlier_custom_parts import custom_parts_of
 from ...core import tensor_file
 from ...core.errors import BadInput, DiskProblem
 from ...core.events import Event
@@ -32,10 +31,11 @@ from ...core.layout import Layout
 from ...core.spec.part import Spec, lookup
 from ...core.spec.saved_spec import BUILT_IN
 from ...core.tensor_file import Stored, loaded
-from ...core.types import Memory, State, Table
+from ...core.types import ClientTable, PartState, RunState
 from ...core.user_code.client_state import BytesTable
 from ...experiments.experiment import SCHEMA, Experiment
 from ...parts.task import arrays
+from ...stored.earlier_custom_parts import custom_parts_of
 from . import event_log, snapshot_index
 from .about import About
 from .external_files import EXTERNAL, external_record
@@ -286,7 +286,7 @@ class RunFolder:
             self._write(EVENTS, [self._log()])
         return patiently(lambda: path.open("ab"), HELD)
 
-    def keep(self, state: State, layout: Layout, name: str = SNAPSHOT, optional: bool = False) -> bool:
+    def keep(self, state: RunState, layout: Layout, name: str = SNAPSHOT, optional: bool = False) -> bool:
         """Replace the snapshot by this state: on disk before the old one goes. Raises DiskProblem.
 
         Returns whether it was written: an `optional` one is skipped if another program holds the file open.
@@ -304,7 +304,7 @@ class RunFolder:
             raise self._problem(error) from None
         return True
 
-    def snapshot(self, blank: State, name: str = SNAPSHOT) -> State | None:
+    def snapshot(self, blank: RunState, name: str = SNAPSHOT) -> RunState | None:
         """The kept state in the shape of `blank` (the state before the first round); None when there is none.
 
         Raises BadInput when the file is damaged or newer.
@@ -313,7 +313,7 @@ class RunFolder:
         if not path.is_file():
             return None
 
-        def restore(tensors: Mapping[str, Stored], about: dict[str, str]) -> State:
+        def restore(tensors: Mapping[str, Stored], about: dict[str, str]) -> RunState:
             if int(about["schema"]) > SCHEMA:
                 raise BadInput(f"{path} was written by a newer FedLab Widgets (version {about['schema']}; this one "
                                f"reads versions 1 to {SCHEMA}); update it")
@@ -402,7 +402,7 @@ def is_run(names: Iterable[str]) -> bool:
     return SPEC in names and (EVENTS in names or not any(others))
 
 
-def flatten(state: State, lazy: bool = False) -> dict[str, Any]:
+def flatten(state: RunState, lazy: bool = False) -> dict[str, Any]:
     """The tensors of a state by path; of tables only the rows ever touched, which are not loaded if `lazy`."""
     flat: dict[str, Any] = {"model": state.model}
     tables = {"own": state.own} if state.own is not None else {}
@@ -414,7 +414,7 @@ def flatten(state: State, lazy: bool = False) -> dict[str, Any]:
     return flat
 
 
-def unflatten(tensors: Mapping[str, Stored], about: dict[str, str], blank: State) -> State:
+def unflatten(tensors: Mapping[str, Stored], about: dict[str, str], blank: RunState) -> RunState:
     """The inverse of `flatten`, a copy on the device of `blank`. Raises ValueError when names or shapes differ."""
     def checked(path: str, like: torch.Tensor, shape: torch.Size | tuple[int, ...]) -> Stored:
         if path not in tensors or tensors[path].shape != shape or tensors[path].dtype != like.dtype:
@@ -425,16 +425,16 @@ def unflatten(tensors: Mapping[str, Stored], about: dict[str, str], blank: State
         grows = like.shape == (0,) and path in tensors   # an entry that starts empty may have any length
         return loaded(checked(path, like, tensors[path].shape[:1] if grows else like.shape)).to(like.device)
 
-    def table(path: str, like: Table) -> Table:
+    def table(path: str, like: ClientTable) -> ClientTable:
         ids, rows = tensor(f"{path}/ids", like.ids[:0]), f"{path}/rows"
         each = tensors[rows].shape[-1:] if isinstance(like, BytesTable) else like.fill.shape
         return like.restored(ids, checked(rows, like.fill, (len(ids), *each)))
 
-    memory = {place: Memory({n: table(f"memory/{place}/own/{n}", t) for n, t in m.own.items()},
+    memory = {place: PartState({n: table(f"memory/{place}/own/{n}", t) for n, t in m.own.items()},
                             {n: tensor(f"memory/{place}/shared/{n}", t) for n, t in m.shared.items()})
               for place, m in blank.memory.items()}
     own = None if blank.own is None else table("own", blank.own)
-    return State(tensor("model", blank.model), own, memory, int(about["round"]),
+    return RunState(tensor("model", blank.model), own, memory, int(about["round"]),
                  float(about["time"]), int(about["trips"]))
 
 

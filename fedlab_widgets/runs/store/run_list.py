@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any
 from ...core.errors import BadInput
 from ...core.events import Event
 from ...experiments.methods.identity import label_of_parts
+from ...stored.migration import migrated
 from ..report.differences import differing, hashable, names, numbered, plain, recipe_settings, settings
 from ..report.primary_metric import PrimaryMetric
 from ..report.run_names import METHOD_PARTS, short_names, with_number
@@ -192,7 +193,7 @@ def find(folder: str | Path) -> list[Listed]:
 
 def _settings(spec: bytes) -> dict[str, Any]:
     try:
-        return settings(json.loads(spec))
+        return settings(migrated(json.loads(spec)))
     except (ValueError, AttributeError):
         return {"name": "damaged spec"}
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from ...core.events import Checkpointed, Event, Failed, Stopped
 from ...core.machine import short_of_memory
-from ...core.types import State
+from ...core.types import RunState
 from ...core.user_code.user_errors import location, user_traceback
 from ...engine.completed import Completed
 from ...engine.execution.executors import PlaceLost
@@ -38,11 +38,11 @@ class RunWriter:
         self._replay = replay
         self._round = round  # of the latest state that could be saved
         self._has_ended = False
-        self._unsaved: State | None = None  # of a recorded round that could not be recomputed
+        self._unsaved: RunState | None = None  # of a recorded round that could not be recomputed
         self._checkpoint_time = time.monotonic()
         self._checkpoint_duration = 0.0
 
-    def write(self, event: Event, state: State | None) -> Iterator[Event]:
+    def write(self, event: Event, state: RunState | None) -> Iterator[Event]:
         """Write one step of the engine's loop.
 
         Args:
@@ -97,7 +97,7 @@ class RunWriter:
         self._folder.record(failure)
         return failure
 
-    def _checkpoint_if_due(self, state: State) -> Iterator[Checkpointed]:
+    def _checkpoint_if_due(self, state: RunState) -> Iterator[Checkpointed]:
         start = time.monotonic()
         interval = max(CHECKPOINT_SECONDS, self._checkpoint_duration / CHECKPOINT_SHARE)
         if start - self._checkpoint_time < interval:

@@ -1,4 +1,4 @@
-"""Detect stored runs that were made with an earlier version of the user's code, or of this package."""
+"""Detect stored runs that were made with an earlier version of the user's code."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from ...core.text import listed
 from ...core.user_code.captured_values import CONSTANT, Value, captured_values
 from ...core.user_code.user_objects import code_versions, map_objects
 from ...experiments.experiment import Experiment
+from ...experiments.paths import differences
 from ...experiments.supplied import settings_of
 from ...parts.task.arrays import kept_like
 from .folder_lock import write_shared
@@ -170,18 +171,19 @@ def _unknown(folder: Path, values: Mapping[str, Value]) -> list[str]:
 
 def same_settings(stored: Experiment, experiment: Experiment) -> bool:
     """Whether two experiments differ at most in the user's code, which `Reuse` compares, and in their names."""
-    return _without_fingerprints(_tested_like(stored, experiment)) == _without_fingerprints(experiment)
+    return _without_fingerprints(_kept_like(stored, experiment)) == _without_fingerprints(experiment)
 
 
-def _tested_like(stored: Experiment, experiment: Experiment) -> Experiment:
-    """A run that always tested its personalised models, as was once the default, also has their results at the end.
+def differing_settings(stored: Experiment, experiment: Experiment) -> list[str]:
+    """The paths for which `same_settings` is false."""
+    then, now = _without_fingerprints(_kept_like(stored, experiment)), _without_fingerprints(experiment)
+    paths = {slot: [path for path, _ in differences(then[slot], now[slot], slot)] for slot in now}
+    return [path for slot in now if then[slot] != now[slot] for path in paths[slot] or [slot]]
 
-    Where samples and features are kept changes no result either.
-    """
-    stored = stored.model_copy(update={"task": kept_like(stored.task, experiment.task)})
-    if (stored.evaluate.test_personalised, experiment.evaluate.test_personalised) != ("always", "end"):
-        return stored
-    return stored.model_copy(update={"evaluate": stored.evaluate.model_copy(update={"test_personalised": "end"})})
+
+def _kept_like(stored: Experiment, experiment: Experiment) -> Experiment:
+    """Where samples and features are kept changes no result."""
+    return stored.model_copy(update={"task": kept_like(stored.task, experiment.task)})
 
 
 def _superseded(folder: Path, cell: Experiment, values: Mapping[str, Value], conditions: Collection[str],
@@ -191,7 +193,7 @@ def _superseded(folder: Path, cell: Experiment, values: Mapping[str, Value], con
     edited = any(_key(name) not in record.changing for name in _differing(record, values))
     for run in _runs(folder):
         try:
-            stored = _tested_like(run.experiment, cell)
+            stored = _kept_like(run.experiment, cell)
         except BadInput:   # its class is gone, or no longer has these fields
             if conditions:
                 return True

@@ -20,7 +20,6 @@ from typing import TYPE_CHECKING, Any, Self
 import numpy as np
 import torch
 
-from ...compat.revisions import Change, revision_of
 from ...core.errors import BadInput
 from ...core.events import (
     Branched,
@@ -40,12 +39,14 @@ from ...core.spec.plain_signature import with_plain_signature
 from ...core.types import View
 from ...core.user_code.client_state import SERVER_STATE, decode
 from ...core.user_code.user_objects import UserObject, code_versions
+from ...core.version import revision_of
 from ...engine.build_world import rows_of
 from ...engine.metrics.early_stopping import ON_VALIDATION, Monitor, selects_model
 from ...experiments.experiment import VALIDATION, Experiment
 from ...parts.net.torch_module import TRAINED_ON
 from ...parts.partition.natural import client_names
 from ...parts.task.arrays import has_rows
+from ...stored.revisions import Change
 from .about import About
 from .lineage import branchings, experiment_in
 from .run_folder import BEST, SNAPSHOT, SPEC, RunFolder

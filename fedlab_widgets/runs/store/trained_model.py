@@ -4,22 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
-from dataclasses import replace
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 
-from ...compat.revisions import revision_of
 from ...core.errors import BadInput
 from ...core.events import Event
 from ...core.layout import Layout, converted, named_tensors
 from ...core.net_kinds import net_of
 from ...core.spec.part import parts_in
-from ...core.types import State
+from ...core.types import RunState
 from ...core.user_code.cpu_only import cpu_only
 from ...core.user_code.module_copy import move
 from ...core.user_code.user_objects import implements, user_defines
+from ...core.version import REVISION, revision_of
 from ...engine.build_world import cpu_world, initialising
 from ...engine.metrics.evaluation import have_trained
 from ...engine.plan import Plan, begin, prepare
@@ -33,16 +32,18 @@ from .placement import last_settings
 from .run_folder import SNAPSHOT, RunFolder
 
 
-def restored(folder: RunFolder, e: Experiment, checkpoint: str = SNAPSHOT) -> tuple[Plan, State]:
+def restored(folder: RunFolder, e: Experiment, checkpoint: str = SNAPSHOT) -> tuple[Plan, RunState]:
     """A run's plan and its state in the file `checkpoint`, on the CPU. Call it, and use them, inside `cpu_only`."""
     e, events = with_recorded_revisions(folder.path, e), []
     with suppress(BadInput):   # the revision decides which state there is, but a damaged event log need not matter
         events = folder.events()
-    world = cpu_world(e, events)
-    if events:
-        world = replace(world, revision=revision_of(last_settings(events)))
-    plan = prepare(e, world, stored=True)
-    state = folder.snapshot(begin(plan), checkpoint)
+    plan = prepare(e, cpu_world(e, events), stored=True)
+    blank = begin(plan)
+    if events and (revision := revision_of(last_settings(events))) < REVISION:
+        from ...stored.earlier_runs import earlier_blank
+
+        blank = earlier_blank(blank, revision)
+    state = folder.snapshot(blank, checkpoint)
     if state is None:
         raise BadInput(f"{folder.path} has no checkpoint yet; resume the run first")
     return in_round(plan, state.round), state
@@ -88,7 +89,7 @@ def _warms_without_data(e: Experiment) -> bool:
     return not is_custom and all(part.slot == "net" and part._warms_on_any_samples for part in _warming_parts(e))
 
 
-def _with_data(plan: Plan, state: State, client: int | None) -> nn.Module:
+def _with_data(plan: Plan, state: RunState, client: int | None) -> nn.Module:
     e, world = plan.experiment, plan.world
     clients = world.shards.before_pooling.clients
     if client is not None and not 0 <= client < clients:

@@ -15,7 +15,7 @@ from ...core.accounting.accountant import Everyone, InTurnSampling
 from ...core.random import seeds
 from ...core.round_state import Round, RoundContext
 from ...core.stages import Point
-from ...core.types import Cohort, Memory
+from ...core.types import Cohort, PartState
 from ...engine.plan import Plan, begin
 from ...engine.server_side import combine
 
@@ -119,10 +119,10 @@ def _summed(plan: Plan, cohort: Cohort, updates: Iterator[Tensor]) -> Iterator[T
     sums, done = [], 0
     for some in updates:
         keys = plan.world.keys("summand noise", cohort.round, cohort.ids[done : done + len(some)])
-        clipped = some if mechanism is None else mechanism.bound(some, Memory())
-        arrays, _ = codec.encode(clipped, plan.space, keys, Memory())
+        clipped = some if mechanism is None else mechanism.bound(some, PartState())
+        arrays, _ = codec.encode(clipped, plan.space, keys, PartState())
         if mechanism is not None:
-            arrays["sum"] = mechanism.summand(arrays["sum"], keys, plan.ledger, 2.0**-codec.point, len(cohort))
+            arrays["sum"] = mechanism._with_noise(arrays["sum"], keys, plan.ledger, 2.0**-codec.point, len(cohort))
         sums.append(codec.decode(arrays, plan.space).sum(0))
         done += len(some)
     if sums:

@@ -34,9 +34,9 @@ def _skew() -> dict[str, Entry]:
         "FedAvg": Entry(),
         "FedAvg, averaged weights": Entry(fl.WeightAveraging(), {"server.last": (5, 10, 20)}),
         "FedProx": Entry(fl.FedProx(), {"method.mu": (0.01, 0.1, 1.0)}),
-        "SCAFFOLD": Entry(fl.Scaffold(), {"server.lr": (0.5, 1.0, 1.5)}),   # at 2, rounding moves the result
+        "SCAFFOLD": Entry(fl.SCAFFOLD(), {"server.lr": (0.5, 1.0, 1.5)}),   # at 2, rounding moves the result
         "FedDyn": Entry(fl.FedDyn(), {"method.alpha": (0.01, 0.1, 1.0)}),
-        "MOON": Entry(fl.Moon(), {"method.mu": (0.01, 0.1, 1.0)}),
+        "MOON": Entry(fl.MOON(), {"method.mu": (0.01, 0.1, 1.0)}),
         "FedSAM": Entry(fl.FedSAM(), {"method.rho": (0.02, 0.1, 0.5)}),
         "FedLC": Entry(fl.FedLC(), {"method.tau": (0.01, 0.1, 1.0)}),   # from 0.1, absent classes are masked
         "FedAvgM": Entry(fl.FedAvgM(), {"method.beta": (0.5, 0.7, 0.9)}),
@@ -83,7 +83,7 @@ def _bytes() -> dict[str, Entry]:
         "Float16": Entry(fl.Float16()),
         "QSGD, 16 levels": Entry(fl.Quantise(levels=16)),
         "Signs with error feedback": Entry(fl.Sign()),
-        "DRIVE": Entry(fl.Drive()),
+        "DRIVE": Entry(fl.DRIVE()),
         "PowerSGD, rank 1": Entry(fl.LowRank(rank=1)),
         **{f"Top {100 * share:g}%": Entry(fl.TopK(fraction=share)) for share in (0.1, 0.01, 0.001)},
         "Top 1%, no error feedback": Entry(fl.TopK(fraction=0.01, feedback=False)),
@@ -94,10 +94,10 @@ def _bytes() -> dict[str, Entry]:
 def _privacy() -> dict[str, Entry]:
     return {
         "No privacy": Entry(changes={"privatise": None}),
-        **{f"DP-FedAvg, ε = {epsilon:g}": Entry(changes={"privatise": fl.Gaussian(epsilon=epsilon)})
+        **{f"DP-FedAvg, ε = {epsilon:g}": Entry(changes={"privatise": fl.CentralDP(epsilon=epsilon)})
            for epsilon in (0.5, 1, 2, 8)},
         "Adaptive clipping, ε = 2": Entry(changes={"privatise": fl.AdaptiveClip(epsilon=2)}),
-        **{f"Local DP, ε = {epsilon:g}": Entry(changes={"privatise": fl.LocalNoise(epsilon=epsilon)})
+        **{f"Local DP, ε = {epsilon:g}": Entry(changes={"privatise": fl.LocalDP(epsilon=epsilon)})
            for epsilon in (8, 50)},
     }
 

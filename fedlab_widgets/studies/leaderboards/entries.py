@@ -25,9 +25,10 @@ from ...runs.notices import topic
 from ...runs.run import Run
 from ..run_scores import CONSTANT, run_scores, scored
 from ..sweep import run_sweep
-from ..sweep_grid import Grid, slug, up_to_date
+from ..sweep_grid import Grid, slug
 from ..sweep_methods import changed
 from ..sweep_results import Sweep
+from ..sweep_rows import up_to_date
 from ..sweep_tuning import EDGE
 from .departures import observed_departures, planned_departures
 from .problems import Challenge, digest

@@ -11,7 +11,6 @@ from pathlib import Path
 
 import ipywidgets as w
 
-from ...compat import earlier_tables
 from ...core.errors import BadInput
 from ...core.language import translate
 from ...parts.partition.base import Partition
@@ -22,6 +21,7 @@ from ...parts.task.frame_plan import personal_columns, plan
 from ...parts.task.interactions import from_interactions
 from ...parts.task.origin import read_from
 from ...readers.features import TEXT_BACKBONE
+from ...stored import earlier_tables
 from ..kit.explain import explained
 from ..kit.field_types import NOTHING
 from ..kit.style import Names

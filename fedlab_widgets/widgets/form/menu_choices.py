@@ -6,7 +6,6 @@ import html
 from collections.abc import Mapping
 from typing import Any
 
-from ...core.spec.message_names import with_public_names
 from ...core.spec.part import Part, catalogue, paths_in
 from ...core.spec.problem import Problem
 from ...core.text import listed
@@ -82,7 +81,8 @@ def refusals(path: str, marks: Mapping[str, Mark], e: Experiment) -> str:
     for name, mark in marks.items():
         part, _, title = name.partition(":")
         label = title or (field_texts.title(shelf[part]) if part in shelf else part.replace("_", " "))
-        why = in_menu_words(mark.why.replace(with_public_names(f"{path} = {part}"), "this choice"), e)
+        choice = f"{path} = {shelf[part].__name__ if part in shelf else part}"
+        why = in_menu_words(mark.why.replace(choice, "this choice"), e)
         lines.setdefault((why, mark.off), []).append(label)
     off, more = sum(mark.off for mark in marks.values()), sum(not mark.off for mark in marks.values())
     said = "; ".join(filter(None, (f"{off} cannot be chosen now" * (off > 0),

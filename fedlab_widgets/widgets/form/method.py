@@ -8,7 +8,6 @@ from typing import Any
 
 import ipywidgets as w
 
-from ...compat.moved_recipes import MOVED
 from ...core.language import translate_label
 from ...experiments.experiment import Experiment
 from ...experiments.labels import method_group_label, method_label
@@ -58,7 +57,7 @@ class Method(Field):
         e, book = self.host.experiment, BOOK[name].experiment
         apart = [called(e, p) for slot in (*TRAINING, "attack")
                  for p, now in differences(getattr(book, slot), getattr(e, slot), slot)
-                 if not (name in MOVED and p in STANDARD and now == value_at(USUAL, p))]
+                 if not (BOOK[name].problem and p in STANDARD and now == value_at(USUAL, p))]
         return f"Differs from the recipe in: {', '.join(dict.fromkeys(apart))}." if apart else ""
 
     def refresh(self) -> None:

@@ -308,7 +308,7 @@ class Search(anywidget.AnyWidget):
             if type(part) in hit.owners:
                 self.reveal(f"{path}.{name}")
                 return ""
-        owners = sorted(hit.owners, key=lambda cls: (cls.name not in ("gaussian", "local_noise", "sgd"), cls.name))[:3]
+        owners = sorted(hit.owners, key=lambda cls: (cls.name not in ("central_dp", "local_dp", "sgd"), cls.name))[:3]
         self._offer({translate("Use {part}", part=field_texts.title(cls)): partial(self._set_part, cls)
                      for cls in owners})
         return _paragraph(translate("“{setting}” does not apply to the current choice of “{slot}”.", setting=hit.label,

@@ -14,19 +14,20 @@ from ...experiments.labels import method_label
 from ...experiments.paths import value_at
 from ...experiments.remedies import remedies
 from ...parts.network.base import Network
-from ...parts.schedule.lockstep import Lockstep
-from ...parts.schedule.samplers import Fixed, Full, InTurn, Poisson
+from ...parts.schedule.lockstep import Synchronous
+from ...parts.schedule.samplers import AllClients, PoissonSampler, RoundRobin, UniformSampler
 from ..kit import field_texts
 from ..state.settings.trial import USUAL
 from .fields import Body, Node, node_of
 from .form_state import FormState
 
 # What the usual parts are, said without their names; "" goes without saying.
-PLAIN = {("encode", "update"): "uncompressed updates", ("distribute", "broadcast"): "", ("server", "apply"): ""}
+PLAIN = {("encode", "uncompressed"): "uncompressed updates", ("distribute", "broadcast"): "",
+         ("server", "server_sgd"): ""}
 ASKED: dict[type, Callable[[Any], str]] = {
-    Fixed: lambda sampler: translate("{n:,} clients", n=sampler.m),
-    Poisson: lambda sampler: translate("about {share:g}% of the clients", share=100 * sampler.q),
-    InTurn: lambda sampler: translate("{n:,} clients in turn", n=sampler.size)}
+    UniformSampler: lambda sampler: translate("{n:,} clients", n=sampler.m),
+    PoissonSampler: lambda sampler: translate("about {share:g}% of the clients", share=100 * sampler.q),
+    RoundRobin: lambda sampler: translate("{n:,} clients in turn", n=sampler.size)}
 NONE = {"privatise": "none", "attack": "none, all clients are honest", "fairness": "no mitigation"}
 
 
@@ -99,7 +100,7 @@ class Section:
             return translate("{n:,} rounds", n=value)
         if path == "partition":
             return _split(value)
-        if isinstance(value, Lockstep):
+        if isinstance(value, Synchronous):
             return ", ".join([_asked(value), translate("every round"), *_settings(value, skip=("sampler",))])
         if isinstance(value, Network):   # its settings would fill the page
             return translate("over {network}", network=field_texts.title(type(value))) if value.timed else ""
@@ -133,16 +134,16 @@ def _settings(value: Spec, **which: Any) -> list[str]:
     return [*map(numerals, field_texts.settings(value, **which))]
 
 
-def _asked(schedule: Lockstep) -> str:
+def _asked(schedule: Synchronous) -> str:
     """Who takes part in a round.
 
-    >>> _asked(Lockstep(sampler=Poisson(q=0.5))), _asked(Lockstep()), _asked(Lockstep(clients=(1, 4)))
+    >>> _asked(Synchronous(sampler=PoissonSampler(q=0.5))), _asked(Synchronous()), _asked(Synchronous(clients=(1, 4)))
     ('about 50% of the clients', 'all clients', '2 clients')
     """
     sampler, some = schedule.sampler, schedule.clients
-    if isinstance(sampler, Full) and schedule.unseen:
+    if isinstance(sampler, AllClients) and schedule.unseen:
         return translate("all but the unseen clients")
-    if isinstance(sampler, Full):
+    if isinstance(sampler, AllClients):
         return translate("all clients") if some is None else _clients(len(some))
     return ASKED.get(type(sampler), field_texts.brief)(sampler)
 

@@ -30,7 +30,7 @@ TERMS = {"task": "dataset", "partition": "non-IID", "partition.clients": "client
          "local.epochs": "local epoch", "local.lr": "learning rate",
          "task.withhold": "hidden attribute", "task.context": "context length", "privatise": "differential privacy",
          "privatise.epsilon": "privacy budget ε", "privatise.delta": "δ", "privatise.clip": "clipping",
-         "encode": "compression", "aggregate": "aggregator", "attack": "attack", "attack.liars": "malicious client",
+         "encode": "compression", "aggregate": "aggregator", "attack": "attack", "attack.malicious": "malicious client",
          "fairness": "fairness mitigation", "schedule.sampler": "participation", "method": "method"}
 
 # What stands for a field in the one-line summary of a section, where its label is too long for that.
@@ -46,7 +46,7 @@ STARTS: dict[str, typing.Any] = {"local.steps": 20, "attack.malicious_count": 1,
 
 # Parts made from objects that a form does not have: menus list the objects instead.
 NOT_BY_HAND = {*SUPPLIED, ("aggregate", "method_aggregation"),
-               ("local", "feature_distillation")}   # the last is kept only for earlier programs
+               ("local", "feature_distillation")}   # the last is kept only for stored runs
 
 TRY = "Change only this setting, press Start, and compare with the previous run."
 
@@ -87,7 +87,7 @@ def of_field(cls: type[BaseModel], name: str) -> Word:
 
 
 def explain(path_or_term: str) -> Word:
-    """(sentence, example, lesson) of a term ("masked") or of a field ("local.lr", "privatise.gaussian.clip").
+    """(sentence, example, lesson) of a term ("masked") or of a field ("local.lr", "privatise.central_dp.clip").
 
     Raises BadInput for a word that is neither.
     """
@@ -156,7 +156,7 @@ def settings(value: Spec, everything: bool = False, skip: tuple[str, ...] = ()) 
         same = not field.is_required() and held == field.get_default(call_default_factory=True)
         if held is None or held == () or name in skip or (same and (held is False or not everything)):
             continue
-        words.append(malicious_text(held) if key_of(cls, name) in ("attack.liars", "attack.malicious_count") else
+        words.append(malicious_text(held) if key_of(cls, name) in ("attack.malicious", "attack.malicious_count") else
                      _setting(SHORT.get(key_of(cls, name), _inline(cls, name)), shown(held, cls, name)))
         if name in auto_names(value) and not isinstance(held, Spec):
             words[-1] += f" ({AUTO})"

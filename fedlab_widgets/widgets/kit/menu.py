@@ -25,7 +25,7 @@ class Menu(anywidget.AnyWidget, w.Dropdown):
 
     >>> menu = Menu(description="aggregator")
     >>> menu.offer([("mean", "mean"), ("krum", "krum")], "mean", {"krum": "Robust to liars"})
-    >>> menu.mark({"krum": Mark("not with gaussian", True, "privatise = gaussian cannot …")})
+    >>> menu.mark({"krum": Mark("not with gaussian", True, "privatise = CentralDP cannot …")})
     >>> menu.value, menu.groups, menu.marks[1]["off"]
     ('mean', ['', 'Robust to liars'], True)
     """

@@ -58,7 +58,6 @@ class Pages(w.VBox):
         self._shared, self._language, self._listing = shared or {}, language(), False
         self._tab_of = {title: title for title in makers} | {
             title: tab for tab, labels in self._shared.items() for title in labels}
-        self.replaced: dict[str, Callable[[], object]] = {}   # what choosing a page of an earlier version does now
         self._rows: dict[str, w.ToggleButtons] = {}   # the second row of each shared tab that has been opened
         self.titles = self._row(name, {tab: tab for tab in self._tab_of.values()})
         super().__init__([self.titles], layout={"width": "100%"})
@@ -70,9 +69,6 @@ class Pages(w.VBox):
     @traitlets.validate("chosen")
     def _page_of_tab(self, proposal: Any) -> str:
         title = proposal.value
-        if title in self.replaced:
-            self.replaced[title]()
-            return self.chosen
         if title in self.makers or title not in self._shared:
             return title
         return self._last_page(title)

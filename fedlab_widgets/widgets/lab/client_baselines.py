@@ -21,6 +21,7 @@ from ...experiments.experiment import Experiment
 from ...runs.comparison.record import Record
 from ...runs.run import Run
 from ...runs.store.run_folder import SPEC
+from ...stored.migration import migrated
 from ..state.baselines import without_federation
 from ..state.phase import AT_WORK, Phase
 from ..state.runner import TICK, Runner
@@ -141,7 +142,7 @@ def client_count(e: Experiment) -> int:
 
 
 def _key(spec: str | bytes) -> str:
-    return json.dumps(json.loads(spec) | {"name": ""}, sort_keys=True)
+    return json.dumps(migrated(json.loads(spec)) | {"name": ""}, sort_keys=True)
 
 
 def _outcome(run: Run) -> Outcome:

@@ -12,11 +12,11 @@ from torch import Tensor
 from ...core.data.scores import Scores, unscaled
 from ...core.language import translate
 from ...core.threads import one_thread
-from ...core.types import State
+from ...core.types import RunState
 from ...core.user_code.cpu_only import cpu_only
 from ...core.world import World
 from ...engine.build_world import rows_of, split_task, world_of
-from ...engine.metrics.evaluation import predict_alike, scored_clients
+from ...engine.metrics.evaluation import predict_alike
 from ...engine.metrics.held_out import held_out_batches
 from ...engine.plan import Plan
 from ...experiments.experiment import Experiment
@@ -37,7 +37,7 @@ def sample_sections(e: Experiment, run: Run | None, client: int) -> list[Section
             plan, state = reported_state(run)
             world = plan.world
             predicts = headlines_of(e, run.events)[1].predicts
-            is_scored = client in plan.evaluation_clients[scored_clients(plan, state)]
+            is_scored = client in plan.evaluation_clients[plan.scored_clients]
             trained = (plan, state) if predicts and is_scored else None
         else:
             world = world_of(e, torch.device("cpu"), warm=False)
@@ -84,7 +84,7 @@ def _training_samples(world: World, client: int) -> Section:
     return {"key": "samples", "title": translate("Some of its {n:,} training samples", n=count)} | shown
 
 
-def _mistakes(plan: Plan, state: State, client: int, shown: World) -> Section | None:
+def _mistakes(plan: Plan, state: RunState, client: int, shown: World) -> Section | None:
     """Predicted as in the run's evaluation, with the client's own model and thresholds."""
     world = plan.world
     if world.data.kind not in ("classification", "regression"):
@@ -111,7 +111,7 @@ def _mistakes(plan: Plan, state: State, client: int, shown: World) -> Section | 
     return {"key": "mistakes", "title": title} | displayed(shown, inputs, [*targets[wrong]], [*predictions[wrong]])
 
 
-def _trigger(e: Experiment, world: World, client: int, trained: tuple[Plan, State] | None) -> Section | None:
+def _trigger(e: Experiment, world: World, client: int, trained: tuple[Plan, RunState] | None) -> Section | None:
     attack = e.active_attack
     if attack is None or world.shards.x.dim() < 2:  # a trigger needs samples of one shape
         return None
@@ -134,7 +134,7 @@ def _trigger(e: Experiment, world: World, client: int, trained: tuple[Plan, Stat
     return section | displayed(world, [*triggered], targets, predictions, changed)
 
 
-def _predicted(plan: Plan, state: State, client: int, x: Tensor, rows: Tensor) -> Tensor:
+def _predicted(plan: Plan, state: RunState, client: int, x: Tensor, rows: Tensor) -> Tensor:
     """The client's predictions for `x`, which are altered inputs of the samples `rows`."""
     world = plan.world
     reader, models = plan.predictors(state, torch.tensor([client]))

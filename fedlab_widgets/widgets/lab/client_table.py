@@ -176,10 +176,11 @@ class ClientTable(anywidget.AnyWidget):
             return changes, ""
         if now is None:
             return changes, f"Client {client} is malicious now. You can choose its attack under Attack."
-        if now.liars is None:
+        if now.malicious is None:
             return changes, "The malicious clients were chosen by the seed. Now they are those you tick."
-        return changes, "" if isinstance(now.liars, tuple) else (
-            f"The malicious clients were a fraction ({now.liars:g}) chosen by the seed. Now they are those you tick.")
+        return changes, "" if isinstance(now.malicious, tuple) else (
+            f"The malicious clients were a fraction ({now.malicious:g}) chosen by the seed. Now they are those you "
+            "tick.")
 
     def _tell(self) -> None:
         s = self._shown
@@ -232,7 +233,7 @@ def chosen(s: _Shown) -> str:
     included = "All clients included" if part == N else f"{part:,} of {N:,} included"
     if not attackers:
         return f"{included}; none malicious."
-    how = "" if isinstance(s.e.attack.liars, tuple) else ", chosen by the seed"
+    how = "" if isinstance(s.e.attack.malicious, tuple) else ", chosen by the seed"
     return f"{included}; {attackers:,} malicious ({field_texts.title(s.e.attack)}{how})."
 
 

@@ -9,7 +9,7 @@ import torch
 from ...core.errors import BadInput
 from ...core.language import translate
 from ...core.threads import one_thread
-from ...core.types import State
+from ...core.types import RunState
 from ...core.user_code.cpu_only import cpu_only
 from ...core.user_code.user_objects import implements
 from ...engine.metrics.evaluation import predict_alike
@@ -21,7 +21,7 @@ from ...runs.store.run_folder import BEST, SNAPSHOT, RunFolder
 from ...runs.store.trained_model import restored
 
 
-def reported_state(run: Run) -> tuple[Plan, State]:
+def reported_state(run: Run) -> tuple[Plan, RunState]:
     """A run's plan, and the state of its reported round. Raises BadInput if the model has been edited since."""
     try:
         run._supply({})

@@ -158,7 +158,7 @@ class Lab(w.VBox):
         options = RunOptions(device, executor)
         identities = open_labs.identities(name)
         self._state = state = LabState(settings, options, out, live, old._hand_over(out) if old is not None else None)
-        self._clock, session = Clock(state), Session(state, identities, self.name)
+        self._clock, session = Clock(state), Session(state, open_labs.notebook(), identities)
 
         self._board_view = BoardView(state, session, self._is_lesson, round_picture)
         self.board, self._panels, self._views = (

@@ -50,16 +50,20 @@ def predecessor(name: str | None) -> Lab | None:
     return next(iter(same_cell + reloaded), None)
 
 
-def identities(name: str | None) -> list[tuple[object, ...]]:
-    """What tells a new lab from others after a restart: its notebook, and its name or else its cell's ID or code."""
+def notebook() -> str | None:
+    """The path of the notebook or script that is running, if that is known."""
     shell = sys.modules["IPython"].get_ipython() if "IPython" in sys.modules else None
     names = shell.user_ns if shell is not None else {"__session__": sys.argv[0]}
-    notebook = names.get("__vsc_ipynb_file__") or names.get("__session__") or os.environ.get("JPY_SESSION_NAME")
+    return names.get("__vsc_ipynb_file__") or names.get("__session__") or os.environ.get("JPY_SESSION_NAME")
+
+
+def identities(name: str | None) -> list[tuple[object, ...]]:
+    """What tells a new lab from others in its notebook after a restart: its name, or else its cell's ID or code."""
     here = current_origin()
     if name is not None or here.cell is None:
-        return [(notebook, name)]
+        return [(name,)]
     earlier = sum(origin.execution is here.execution for origin in _OPEN.values())   # labs of the same cell
-    return [*dict.fromkeys([(notebook, here.cell, earlier), (notebook, here.code, earlier)])]
+    return [*dict.fromkeys([(here.cell, earlier), (here.code, earlier)])]
 
 
 def register(lab: Lab, replaced: Lab | None, named: bool) -> None:

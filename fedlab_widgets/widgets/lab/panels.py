@@ -28,10 +28,6 @@ if TYPE_CHECKING:
     from .groups_page import GroupsPage
 
 SHARED_TABS = {"Fairness": {"Fairness": "Selected run", "Audit": "Audit"}, "Compare": {"Runs": "Runs"}}
-FORMER_PAGES = {
-    "Sweep": "To compare the values of one setting, click its ↔. For two settings, use fl.SweepPanel in a cell.",
-    "Tuning": "To tune, use fl.tune(lab.experiment) in a cell, or fl.SweepPanel for the runs of a sweep.",
-}
 
 
 class Panels:
@@ -58,8 +54,6 @@ class Panels:
             "Method state": self._inside_page,
         }
         pages = Pages(makers, "Pages", SHARED_TABS)
-        pages.replaced = {title: partial(self._state.report, text) for title, text in FORMER_PAGES.items()}
-        pages.replaced["Trade-off"] = self._vary_epsilon
         pages.hidden = {"Method state"}
         pages.observe(self._refresh_runs, "chosen")
         return pages
@@ -138,11 +132,6 @@ class Panels:
     def _start_with(self, changes: dict[str, Any]) -> None:
         with self._state.reporting():
             actions.start_with(self._state, changes)
-
-    def _vary_epsilon(self) -> None:
-        from ..state.curves.actions import vary
-
-        vary(self._state, "epsilon")
 
     def _feed_inside(self, panel: Inside) -> None:
         is_at_rest, selection = not self._state.is_training, self._state.selection

@@ -20,7 +20,7 @@ from ...drawing.png import png
 from ...drawing.view_html import page
 from ...drawing.view_text import some
 from ...experiments.experiment import Experiment
-from ...parts.privatise.local_noise import LocalNoise
+from ...parts.privatise.local_noise import LocalDP
 from ...parts.probe.base import Probe
 from ..kit.explain import explained
 from ..kit.field_texts import Word
@@ -51,9 +51,9 @@ DEFENCES = (
     Defence("More local steps", lambda e: getattr(e.local, "steps", None) != 1, {"local.steps": 10}, {"local.steps": 1},
             "The client takes ten local steps per round instead of one"),
     Defence("Noise", lambda e: e.privatise is not None,
-            {"privatise": LocalNoise(clip=0.5, noise_multiplier=0.1)}, {"privatise": None},
+            {"privatise": LocalDP(clip=0.5, noise_multiplier=0.1)}, {"privatise": None},
             "The client adds a little noise to its update, far too little for a privacy guarantee"),
-    Defence("Secure aggregation", lambda e: e.encode.sums, {"encode": "secure_sum"}, {"encode": "update"},
+    Defence("Secure aggregation", lambda e: e.encode.sums, {"encode": "secure_aggregation"}, {"encode": "uncompressed"},
             "The clients hide their updates under masks that cancel in the sum"),
 )
 

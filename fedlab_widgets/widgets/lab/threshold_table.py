@@ -25,7 +25,7 @@ def changes_for(found: Predictions, e: Experiment, scope: str) -> dict[str, Any]
         return None
     has_epsilon = found.private or mechanisms(e)  # masks alone would not keep it
     protected = [release.part for release in releases_of(changed) if release.unit or not has_epsilon]
-    is_exposed = any(part.decides and not part.stays and part not in protected for part in changed.fairness)
+    is_exposed = any(part.post_processes and not part.stays and part not in protected for part in changed.fairness)
     return None if changed == e or (e.is_private and is_exposed) else changes
 
 

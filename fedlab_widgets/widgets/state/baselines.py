@@ -14,7 +14,7 @@ from ...experiments.methods.recipes import centralised_decay
 from ...experiments.methods.swap import separate
 from ...experiments.privacy_choice import without_dp_sgd
 from ...experiments.remedies import remedies, taken_out
-from ...parts.distribute.keep_layers import KeepLayers
+from ...parts.distribute.keep_layers import LocalLayers
 from ...parts.distribute.pooled_training import PooledTraining
 from ...parts.partition.iid import IID
 from .settings.trial import TRAINING, USUAL
@@ -51,7 +51,7 @@ def _centralised(e: Experiment) -> dict[str, Any]:
 
 
 def _alone(e: Experiment) -> dict[str, Any]:
-    return _fedavg(e) | {"distribute": KeepLayers(), "schedule": USUAL.schedule, "attack": None}
+    return _fedavg(e) | {"distribute": LocalLayers(), "schedule": USUAL.schedule, "attack": None}
 
 
 def _pooled(e: Experiment) -> dict[str, Any]:
@@ -62,7 +62,7 @@ def _pooled(e: Experiment) -> dict[str, Any]:
 def without_federation(e: Experiment) -> list[Experiment]:
     """The local-only and the centralised baseline; none if they are not valid, or `e` is not federated."""
     try:
-        if not _fedavg(e) or e.distribute in (KeepLayers(), PooledTraining()) or e.stated_clients == 1:
+        if not _fedavg(e) or e.distribute in (LocalLayers(), PooledTraining()) or e.stated_clients == 1:
             return []
         return [replace(e, changes(e)) for changes in (_alone, _pooled)]
     except BadInput:

@@ -16,7 +16,7 @@ from ...core.errors import BadInput
 from ...core.events import Event, Failed, RoundEnded, Stopped
 from ...core.random.rng import generators_borrowed
 from ...core.threads import aside, ending
-from ...core.types import Interrupted, State
+from ...core.types import Interrupted, RunState
 from ...core.user_code.user_errors import location, user_traceback
 from ...core.user_code.user_objects import refreshed
 from ...engine.carry_over import CannotContinue
@@ -40,7 +40,7 @@ TICK = 0.02   # seconds between two looks at the flags while waiting
 LONG = 1.0    # seconds from which on one wants to know how far a round is
 GRACE = 2.0   # seconds after Stop in which a round may still finish its evaluation
 PATIENCE = 60.0   # seconds that a branch or a fresh start waits for the run before it to stop
-Opened = tuple[RunFolder, Plan, State, Executor]
+Opened = tuple[RunFolder, Plan, RunState, Executor]
 
 
 

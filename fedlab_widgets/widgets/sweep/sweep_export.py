@@ -12,7 +12,6 @@ import ipywidgets as w
 import numpy as np
 
 from ...core.language import language, speaking, translate
-from ...core.spec.aliases import public_name
 from ...core.spec.part import Spec
 from ...core.user_files import free_path, write_files
 from ...drawing.spreadsheet import ENCODING, csv_text
@@ -50,7 +49,7 @@ def _code(value: Any) -> str:
         keywords = (f"{key}={_code(item)}" for key, item in value.keywords.items())
         return f"functools.partial({', '.join([*map(_code, (value.func, *value.args)), *keywords])})"
     if isinstance(value, type) and value.__module__.startswith("fedlab_widgets."):
-        return f"fl.{public_name(value)}"
+        return f"fl.{value.__name__}"
     if callable(value) and not isinstance(value, Spec):
         name = getattr(value, "__name__", "")
         return name if name.isidentifier() else f"your_{type(value).__name__}"

@@ -5,7 +5,7 @@ import pytest
 pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = """import fedlab_widgets as fl
 lab = fl.Lab(fl.Experiment(partition=fl.IID(clients=4), net=fl.Logistic(), local=fl.SGD(steps=20), rounds=3,
-                           attack=fl.LabelFlip(liars=[2])))
+                           attack=fl.LabelFlip(malicious=[2])))
 lab"""
 
 

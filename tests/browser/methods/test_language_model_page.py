@@ -8,7 +8,7 @@ model = "distilbert/distilgpt2"
 texts = [f"Order {n} left the warehouse on day {n % 28 + 1}, and it should reach you within {n % 5 + 2} working days."
          for n in range(300)]
 lab = fl.Lab(fl.Experiment(task=fl.from_texts(texts, tokenizer=model), partition=fl.IID(clients=2), rounds=2,
-                           net=fl.Lora(of=fl.HuggingFace(path=model)), local=fl.AdamW(lr=3e-3, steps=8, batch=8)))
+                           net=fl.LoRA(of=fl.HuggingFace(path=model)), local=fl.AdamW(lr=3e-3, steps=8, batch=8)))
 lab"""
 
 

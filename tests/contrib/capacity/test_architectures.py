@@ -27,7 +27,8 @@ def forward(w, x, widths):
 def test_paths_and_samples_are_drawn_by_gradient_norm():
     local = fl.OrderedDropout(widths=(1,), layer_widths=CHOICES, sampling="gradient_norm",
                               data_sampling="gradient_norm", epochs=2, batch=16)
-    plan, state, _ = trained(experiment(local, net=NET, partition=fl.IID(clients=3), schedule=fl.Lockstep(clients=[1])))
+    plan, state, _ = trained(experiment(local, net=NET, partition=fl.IID(clients=3),
+                                        schedule=fl.Synchronous(clients=[1])))
     [([x], [y])], w = fl.client_batches(plan.world, 1, 10_000), [*plan.world.net.parameters()]
     path_norms, sample_norms = {}, None
     for round in range(3):

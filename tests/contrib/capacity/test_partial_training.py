@@ -11,6 +11,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
+from fedlab_widgets.contrib import capacity
 from fedlab_widgets.contrib.capacity.ordered_dropout import probabilities
 from fedlab_widgets.engine.plan import begin
 
@@ -89,7 +90,7 @@ def test_fjord_equals_a_plain_loop(distil):
                                   fl.OrderedDropout(distil=True, sampling="gradient_norm", epochs=1)])
 def test_full_width_equals_fedavg(part):
     settings = {"batch": 8, "momentum": 0.5, "weight_decay": 0.01, "clip": 0.5, "lr_decay": 0.9}
-    shared = {"schedule": fl.Lockstep(dropout=0.3), "attack": fl.LabelFlip(liars=(1,))}
+    shared = {"schedule": fl.Synchronous(dropout=0.3), "attack": fl.LabelFlip(malicious=(1,))}
     _, ours, rounds = trained(experiment(part.model_copy(update=settings | {"widths": (1.0,)}), **shared))
     _, fedavg, expected = trained(experiment(fl.SGD(schedule="exponential", epochs=1, **settings), **shared))
     torch.testing.assert_close(ours.model, fedavg.model, rtol=0, atol=1e-12)
@@ -109,7 +110,7 @@ def test_bytes_follow_the_sub_models():
 
 @pytest.mark.slow
 def test_an_attacker_cannot_write_outside_its_sub_model():
-    plan, state, _ = trained(experiment(fl.SubModels(widths=(0.5,), epochs=1), attack=fl.GaussianNoise(liars=(0,))))
+    plan, state, _ = trained(experiment(fl.SubModels(widths=(0.5,), epochs=1), attack=fl.GaussianNoise(malicious=(0,))))
     before, after = (plan.world.layout.views(each.model)["1.weight"] for each in (begin(plan), state))
     assert torch.equal(before[4:], after[4:]) and (before[:4] != after[:4]).all()
     assert any("never trained" in note for note in plan.notes)
@@ -172,7 +173,7 @@ def test_a_users_class_resumes_and_gives_the_sub_model_that_was_evaluated(tmp_pa
 
 @pytest.mark.slow
 def test_other_runs_have_no_sub_models(whole, refused):
-    refused(lambda: whole.submodel(0.5), "local = sgd", "run.model()")
+    refused(lambda: whole.submodel(0.5), "local = SGD", "run.model()")
 
 
 @pytest.mark.slow
@@ -185,8 +186,8 @@ def test_a_regression_reports_its_own_metric(refused):
 
 @pytest.mark.parametrize("changes, words", [
     ({"aggregate": "median"}, "fl.Mean()"), ({"aggregate.denominator": "expected"}, "fl.Mean()"),
-    ({"encode": "top_k"}, "encode to 'Uncompressed'"), ({"encode": "secure_sum"}, "SecureAggregation"),
-    ({"distribute": "keep_layers"}, "'broadcast'"), ({"privatise": "local_noise"}, "remove privatise"),
+    ({"encode": "top_k"}, "encode to 'Uncompressed'"), ({"encode": "secure_aggregation"}, "SecureAggregation"),
+    ({"distribute": "local_layers"}, "'broadcast'"), ({"privatise": "local_dp"}, "remove privatise"),
     ({"local.widths": (1, 50)}, "local.widths"), ({"local.widths": [i / 40 for i in range(1, 41)]}, "at most 32")])
 def test_settings_that_cannot_work_are_refused(refused, changes, words):
     refused(lambda: fl.recipe("heterofl").changed(**changes), words)
@@ -200,7 +201,7 @@ def test_divergence_names_the_learning_rate():
 
 # The family's other files are written with fl.Method, as a user would write them.
 BUILT_ON_SLOTS = {"methods", "recipes", "search_space", "submodel"}
-METHOD_FILES = [path for path in Path(fl.capacity.__file__).parent.glob("[a-z]*.py") if path.stem not in BUILT_ON_SLOTS]
+METHOD_FILES = [path for path in Path(capacity.__file__).parent.glob("[a-z]*.py") if path.stem not in BUILT_ON_SLOTS]
 
 
 @pytest.mark.parametrize("path", sorted(METHOD_FILES), ids=lambda p: p.name)

@@ -3,13 +3,14 @@
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
+from tests.small_recipes import small_recipe
 
 WIDTHS = (1, 1 / 2, 1 / 4, 1 / 8, 1 / 16)
 SHARED = {"batch": 64, "clip": 1.0, "lr_decay": 0.95}
 MNIST = fl.Experiment(
-    task=fl.Mnist(), net=fl.MLP(hidden=(128, 128)), partition=fl.Dirichlet(clients=100, alpha=0.3, min_rows=10),
-    schedule=fl.Lockstep(sampler=fl.Fixed(m=10)), local=fl.SGD(lr=1.0, schedule="exponential", **SHARED), rounds=40,
+    task=fl.MNIST(), net=fl.MLP(hidden=(128, 128)), partition=fl.Dirichlet(clients=100, alpha=0.3, min_rows=10),
+    schedule=fl.Synchronous(sampler=fl.UniformSampler(m=10)), local=fl.SGD(lr=1.0, schedule="exponential", **SHARED),
+    rounds=40,
     evaluate=fl.Evaluation(every=40, readings=(fl.Accuracy(),)))
 STRONG = {"schedule.clients": tuple(range(0, 100, len(WIDTHS)))}
 HETEROFL = fl.SubModels(widths=WIDTHS, lr=1.0, scale=False, **SHARED)
@@ -46,8 +47,9 @@ def test_sub_models_against_dropping_weak_clients_and_the_smallest_model(tmp_pat
 @pytest.mark.parametrize("seed", [11, 12, 13])
 def test_fedrolex_against_heterofl_with_two_labels_per_client(tmp_path, seed):
     """The regime of the authors' example, on Digits."""
-    e = former_recipe("fedrolex").changed(
-        seed=seed, partition=fl.Shards(clients=20), schedule=fl.Lockstep(sampler=fl.Fixed(m=10)), rounds=192,
+    e = small_recipe("fedrolex").changed(
+        seed=seed, partition=fl.Shards(clients=20), schedule=fl.Synchronous(sampler=fl.UniformSampler(m=10)),
+        rounds=192,
         evaluate=fl.Evaluation(every=192, readings=(fl.Accuracy(),)), **{"local.widths": WIDTHS, "local.steps": 2})
     rolling, *static = (fl.run(e.changed(**changes), out=tmp_path / str(i), progress=False).history.accuracy.iloc[-1]
                         for i, changes in enumerate(({}, {"local.shift": 0}, {"local.shift": 0, "local.scale": False})))

@@ -74,7 +74,7 @@ def test_the_forecast_knows_who_downloads_the_mean_slope(played):
 @pytest.mark.parametrize("local", [TWO_STEPS, AnchorSampling(lr=0.1, steps=2, batch=None, anchors=0.5)])
 def test_with_clients_that_drop_out_it_comes_to_the_common_minimum(line, local):
     """The mean loss is least at 5/7 (see test_drift). Half of the reports are lost; without a miner nothing moves."""
-    plan, before = line(local=local, schedule=fl.Lockstep(dropout=0.5), rounds=400), 0.0
+    plan, before = line(local=local, schedule=fl.Synchronous(dropout=0.5), rounds=400), 0.0
     for state, events in states(plan, 400):
         came = torch.tensor(events[-1].cohort, dtype=torch.int64)
         if bool(local.are_anchors(plan.world, state.round, came).all()):
@@ -90,15 +90,15 @@ def test_neighbours(some, played, refused):
 
     mixed = AnchorSampling(anchors=0.5)
     refused(lambda: e(aggregate=fl.Mean()), "uniform")
-    refused(lambda: e(mixed, aggregate=fl.Median()), "median", "local.every")
-    refused(lambda: e(server=fl.Momentum()), "ServerMomentum", "ServerSGD")
-    refused(lambda: e(privatise=fl.LocalNoise()), "LocalDP")
-    refused(lambda: e(schedule=fl.FixedTick(), distribute=fl.LastSent()), "fixed_tick", "Synchronous")
-    refused(lambda: e(distribute=fl.KeepLayers(layers=("3.*",))), "LocalLayers", "sgd")
-    refused(lambda: e(personalise=fl.FineTune()), "fine_tune")
+    refused(lambda: e(mixed, aggregate=fl.Median()), "Median", "local.every")
+    refused(lambda: e(server=fl.ServerMomentum()), "ServerMomentum", "ServerSGD")
+    refused(lambda: e(privatise=fl.LocalDP()), "LocalDP")
+    refused(lambda: e(schedule=fl.FixedTick(), distribute=fl.LastSent()), "FixedTick", "Synchronous")
+    refused(lambda: e(distribute=fl.LocalLayers(layers=("3.*",))), "LocalLayers", "sgd")
+    refused(lambda: e(personalise=fl.FineTune()), "FineTune")
     refused(lambda: AnchorSampling(every=2, anchors=0.5), "every", "anchors")
-    refused(lambda: played(e(encode=fl.TopK()), fl.Stacked()), "top_k", "encode.feedback")
-    refused(lambda: played(e(schedule=fl.Lockstep(sampler=fl.InTurn(size=5))), fl.Stacked()),
+    refused(lambda: played(e(encode=fl.TopK()), fl.Stacked()), "TopK", "encode.feedback")
+    refused(lambda: played(e(schedule=fl.Synchronous(sampler=fl.RoundRobin(size=5))), fl.Stacked()),
             "RoundRobin", "UniformSampler")
     for fields in ({"aggregate": fl.Median()}, {"encode": fl.TopK(feedback=False)}, {"attack": fl.SignFlip()},
                    {"encode": fl.Quantise(), "local": mixed}):   # these have a meaning
@@ -149,7 +149,8 @@ class Off(Net):
 def excess(local, seed, rounds=200):
     """By how much the mean loss of all clients is above the least one, after each round with 4 of 20 clients."""
     e = fl.Experiment(task=Lines(draw=seed), net=Off(), partition=fl.Natural(), aggregate=fl.Mean(weights="uniform"),
-                      schedule=fl.Lockstep(sampler=fl.Fixed(m=4)), local=local, precision="float64", seed=seed,
+                      schedule=fl.Synchronous(sampler=fl.UniformSampler(m=4)), local=local, precision="float64",
+                      seed=seed,
                       rounds=1000, evaluate=fl.Evaluation(every=1000, readings=(fl.Accuracy(),)))
     plan = prepare(e, world_of(e, torch.device("cpu")))
     shards = plan.world.shards

@@ -75,8 +75,8 @@ def test_neighbours(some, played, refused):
         refused(lambda c=correct: some(aggregate=PcbMerging(), local=fl.SGD(correct=(c,))), words, "remove")
     refused(lambda: played(some(aggregate=PcbMerging(), local=fl.SGD(correct=(fl.NormaliseSteps(),))), fl.Stacked()),
             "path", "correction")
-    refused(lambda: some(aggregate=PcbMerging(), privatise=fl.Gaussian()), "pcb_merging", "mean")
-    crowd = {"partition": fl.IID(clients=60), "schedule": fl.Lockstep(), "rounds": 1}
+    refused(lambda: some(aggregate=PcbMerging(), privatise=fl.CentralDP()), "PcbMerging", "mean")
+    crowd = {"partition": fl.IID(clients=60), "schedule": fl.Synchronous(), "rounds": 1}
     plan, _ = played(some(aggregate=PcbMerging(), **crowd), fl.Stacked())
     assert len(plan.notes) == 1 and "60 participate per round" in plan.notes[0]
 
@@ -93,7 +93,7 @@ def test_half_the_rounds_of_fedavg_and_more_than_those_of_longer_steps(played):
                 for seed in range(3)]
 
     mean = fl.Mean(weights="uniform")
-    ours, average, longer = rounds(), rounds(aggregate=mean), rounds(aggregate=mean, server=fl.Apply(lr=6))
+    ours, average, longer = rounds(), rounds(aggregate=mean), rounds(aggregate=mean, server=fl.ServerSGD(lr=6))
     print(f"rounds to 95 %: PCB-Merging {ours}, FedAvg {average}, FedAvg with server.lr = 6 {longer}")
     assert all(a <= b / 2 for a, b in zip(ours, average, strict=True))
     assert sum(longer) < sum(ours)
@@ -117,7 +117,8 @@ def test_one_merge_of_clients_that_begin_from_a_trained_net(played):
                      if isinstance(event, Evaluated) and event.round == 1) for seed in range(3)]
 
     mean = fl.Mean(weights="uniform")
-    ours, average, longer = accuracies(), accuracies(aggregate=mean), accuracies(aggregate=mean, server=fl.Apply(lr=2))
+    ours, average, longer = accuracies(), accuracies(aggregate=mean), accuracies(aggregate=mean,
+                                                                                 server=fl.ServerSGD(lr=2))
     for name, found in (("PCB-Merging", ours), ("mean", average), ("mean, server.lr = 2", longer)):
         print(f"one merge, {name}: " + ", ".join(f"{a:.1%}" for a in found))
     assert sum(ours) / 3 >= sum(average) / 3 - 0.02 and sum(ours) <= sum(longer) + 0.03

@@ -13,7 +13,7 @@ from fedlab_widgets.contrib.client_selection.learning_curves import sums
 from fedlab_widgets.contrib.client_selection.majority_group import majority_group
 from fedlab_widgets.core.errors import BadInput
 from fedlab_widgets.core.events import RoundEnded, Shown, Warned
-from fedlab_widgets.core.types import Memory
+from fedlab_widgets.core.types import PartState
 from fedlab_widgets.engine.plan import begin
 
 pytestmark = pytest.mark.slow
@@ -64,7 +64,7 @@ def test_a_group_whose_loss_rises_is_not_starved(aim):
     state, had = begin(plan), torch.full((3,), 20.0, dtype=torch.float64)
     known = sum(sums(had * 0 + n, torch.tensor([0.2 + 1 / n, 0.2 + 1 / n, 2 + n / 100]), had * 0 + 1)
                 for n in (5, 10, 20))
-    memory = Memory(shared=state.memory["schedule"].shared | {"server places": had, "server sums": known})
+    memory = PartState(shared=state.memory["schedule"].shared | {"server places": had, "server sums": known})
     cohort, _ = plan.experiment.schedule.next(plan.world, replace(state, round=10, memory={"schedule": memory}))
     assert majority_group(plan.world)[cohort.ids].bincount().tolist() == [1, 1, 4]
 
@@ -102,9 +102,9 @@ def test_what_is_seen_live():
     ({"schedule.size": 61}, "the 60 clients; set it to a value from 3 to 60"),
     ({"schedule.size": 2}, "schedule.size = 2 must allow one client for each of 3 groups"),
     ({"partition": fl.IID(clients=5)}, "no client has a majority of samples from B, C; set partition to 'by_group'"),
-    ({"task": fl.Points()}, "task = points has no groups"),
+    ({"task": fl.Points()}, "task = Points has no groups"),
     ({"distribute": fl.OwnModels()}, "set distribute to 'broadcast'"),
-    ({"privatise": fl.LocalNoise()}, "makes clients send their losses"),
+    ({"privatise": fl.LocalDP()}, "makes clients send their losses"),
 ])
 def test_bad_input_is_refused_in_a_sentence(changes, said):
     if "task" in changes:

@@ -70,7 +70,7 @@ def test_too_many_clients_to_rank_are_refused(refused):
 
 def test_it_runs_on_a_network_with_liars_and_secure_sums():
     lines = fl.AccessLines(up=1, down=1, latency=0.1, spread=0, step=0.1)
-    for changes in ({"network": lines}, {"attack": fl.SignFlip(liars=0.2)}, {"encode": fl.SecureSum()},
+    for changes in ({"network": lines}, {"attack": fl.SignFlip(malicious=0.2)}, {"encode": fl.SecureAggregation()},
                     {"schedule.score": "chamberlin_courant", "schedule.size": 30}):
         *_, (state, said) = each_round(planned(**changes), 2)
         assert state.model.isfinite().all() and len(said[-1].cohort) == (20 if "schedule.size" in changes else 6)
@@ -97,7 +97,7 @@ def test_what_quotas_change_for_the_model(task):
     no_quotas, found = {"schedule.quotas": 0}, {}
     scores = {f"biased, quotas, {score}": {"schedule.score": score} for score in ("chamberlin_courant", "bloc", "sntv")}
     for name, changes in {"fair": no_quotas | {"schedule.bias": 0}, "biased": no_quotas, "biased, quotas": {},
-                          "by lot": {"schedule": fl.Lockstep(sampler=fl.Fixed(m=6), spread=0.5)},
+                          "by lot": {"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=6), spread=0.5)},
                           **(scores if task.name == "two_gaussians" else {})}.items():
         each = []
         for seed in range(5):

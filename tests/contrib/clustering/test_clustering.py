@@ -25,7 +25,7 @@ from fedlab_widgets.parts.net.base import Net
 pytestmark = pytest.mark.slow
 
 THREE = ((1.0, 1, 0), (2.0, 0, 0), (1.0, 2, 1), (2.0, 2, 2), (1.0, 2, 2))
-HOME = fl.KeepLayers(layers=("choice",))
+HOME = fl.LocalLayers(layers=("choice",))
 
 
 @pytest.fixture
@@ -82,7 +82,7 @@ def test_clients_that_count_the_same(forked):
 
 def test_the_plain_mean_is_the_papers_averaging_of_gradients(forked):
     # Divided by all three clients: 0.05/3 and (0.05 - 0.075)/3. A row sent as it is costs three weights of 8 bytes.
-    plan = forked(aggregate=fl.Mean(weights="uniform"), encode=fl.Update())
+    plan = forked(aggregate=fl.Mean(weights="uniform"), encode=fl.Uncompressed())
     state, ended = next_of(plan, started(plan, 0.0, 1.5, 9.0))
     assert at(plan, state) == pytest.approx([0.05 / 3, 1.5 - 0.025 / 3, 9.0], abs=1e-15)
     assert ended.bytes_up == 3 * 24
@@ -98,7 +98,7 @@ def test_a_choice_is_made_anew(forked):
 
 
 def test_who_is_not_asked_keeps_the_choice_and_the_first_is_everybodys_at_first(forked):
-    plan = forked(schedule=fl.Lockstep(clients=(2,)))
+    plan = forked(schedule=fl.Synchronous(clients=(2,)))
     state, _ = next_of(plan, started(plan, 0.0, 1.5, 9.0))
     assert choices(state) == [[0, 0, 0], [0, 0, 0], [0, 1, 0]]
     assert at(plan, state) == pytest.approx([0.0, 1.425, 9.0], abs=1e-15)
@@ -109,19 +109,19 @@ def test_who_is_not_asked_keeps_the_choice_and_the_first_is_everybodys_at_first(
 
 def test_a_liar_spoils_its_own_branch_alone(forked):
     """Client 1 sends -0.05: branch 1 moves by (-0.05 - 2 * 0.075)/3, the others as without it."""
-    plan = forked(attack=fl.SignFlip(liars=(1,), scale=1))
+    plan = forked(attack=fl.SignFlip(malicious=(1,), scale=1))
     state, _ = next_of(plan, started(plan, 0.0, 1.5, 9.0))
     assert at(plan, state) == pytest.approx([0.05, 1.5 - 0.2 / 3, 9.0], abs=1e-15)
 
 
 def test_a_row_that_moves_nothing_counts_for_no_branch(forked):
-    plan = forked(aggregate=fl.ByBranch(then=fl.Mean(weights="uniform")), attack=fl.FreeRider(liars=(2,), size=0))
+    plan = forked(aggregate=fl.ByBranch(then=fl.Mean(weights="uniform")), attack=fl.FreeRider(malicious=(2,), size=0))
     state, _ = next_of(plan, started(plan, 0.0, 1.5, 9.0))
     assert at(plan, state) == pytest.approx([0.05, 1.55, 9.0], abs=1e-15)
 
 
 def test_a_row_on_the_wire_and_back():
-    space = fl.types.Space((fl.types.Block("update", 6),))
+    space = fl.UpdateLayout((fl.Block("update", 6),))
     rows = torch.tensor([[0.0, 0, 5, -7, 0, 0], [1, 2, 0, 0, 0, 0], [0.1, 0, 0, 0, 0, -3]])
     arrays, _ = fl.OneBranch(branches=3).encode(rows, space, torch.zeros(3, dtype=torch.int64), None)
     assert arrays["branch"].tolist() == [[1], [0], [2]]
@@ -152,7 +152,7 @@ def test_the_contracts_hold_with_branches(part, monkeypatch):
 
 
 def test_a_branch_is_trained_on_the_path_written_out_by_hand(forked):
-    world = toy.Case(fl.Apply()).plan(**FORKED).world
+    world = toy.Case(fl.ServerSGD()).plan(**FORKED).world
     assert world.stack is None and _inner(world).stack is not None
     assert _inner(replace(world, stacks=False)).stack is None   # one by one, autograd is the reference
 
@@ -161,8 +161,8 @@ def test_a_branch_is_trained_on_the_path_written_out_by_hand(forked):
 
 @pytest.mark.parametrize("fields, said", [
     ({"distribute": fl.Broadcast()}, "set distribute to LocalLayers"),
-    ({"distribute": fl.KeepLayers(layers=("*",))}, "of every branch to be transmitted"),
-    ({"distribute": fl.KeepLayers(layers=("choice", "branches.0.*"))}, "the same layers of every branch"),
+    ({"distribute": fl.LocalLayers(layers=("*",))}, "of every branch to be transmitted"),
+    ({"distribute": fl.LocalLayers(layers=("choice", "branches.0.*"))}, "the same layers of every branch"),
     ({"encode": fl.OneBranch(branches=2)}, r"encode.branches = 2, but the model has 3; set encode.branches to 3"),
     ({"net": fl.Logistic(), "distribute": fl.Broadcast()}, "the model has no branches; set encode to 'Uncompressed'"),
     ({"encode": fl.Sign()}, r"spreads one branch's update .* OneBranch\(branches=3\)"),
@@ -176,10 +176,10 @@ def test_what_does_not_fit_is_refused(forked, fields, said):
         forked(**fields)
 
 
-@pytest.mark.parametrize("codec", [fl.Update(), fl.TopK(fraction=0.2), fl.Quantise(), fl.Drive(), fl.Float16()],
+@pytest.mark.parametrize("codec", [fl.Uncompressed(), fl.TopK(fraction=0.2), fl.Quantise(), fl.DRIVE(), fl.Float16()],
                          ids=lambda c: c.name)
 def test_other_codecs_leave_branches_apart(codec):
-    plan = toy.Case(fl.Apply()).plan(**FORKED | {"encode": codec})
+    plan = toy.Case(fl.ServerSGD()).plan(**FORKED | {"encode": codec})
     assert toy.run(plan, 2)[0].round == 2
 
 
@@ -203,7 +203,7 @@ def test_a_net_that_freezes_weights_is_refused(forked):
             net.bias.requires_grad_(False)
             return net
 
-    with pytest.raises(fl.BadInput, match="half, which has frozen weights"):
+    with pytest.raises(fl.BadInput, match="Half, which has frozen weights"):
         forked(net=fl.Branches(of=Half(), k=3))
 
 
@@ -217,7 +217,8 @@ def test_clients_of_one_turn_share_a_branch(tmp_path):
     branch = [int(run.model(i).choice.argmax()) for i in range(20)]
     shared = [Counter(branch[turn::4]) for turn in range(4)]
     assert [len(c) for c in shared] == [1] * 4 and len({b for c in shared for b in c}) == 4
-    plain = e.changed(net=e.net.of, distribute="broadcast", local=fl.SGD(lr=0.1, epochs=2, batch=16), encode="update",
+    plain = e.changed(net=e.net.of, distribute="broadcast", local=fl.SGD(lr=0.1, epochs=2, batch=16),
+                      encode="uncompressed",
                       aggregate=fl.Mean(), method=fl.FedAvg())
     fedavg = fl.run(plain, out=tmp_path / "fedavg", progress=False)
     assert run.history.mean_client.iloc[-1] > fedavg.history.mean_client.iloc[-1] + 0.1   # 0.896 and 0.696

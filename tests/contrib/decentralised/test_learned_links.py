@@ -96,7 +96,7 @@ def test_each_model_is_sent_as_often_as_it_is_heard(line):
 
 
 def test_who_is_away_is_not_heard_and_keeps_its_scores(line):
-    plan = learned_line(line, 1, schedule=fl.Lockstep(sampler=fl.InTurn(size=2)))
+    plan = learned_line(line, 1, schedule=fl.Synchronous(sampler=fl.RoundRobin(size=2)))
     (state, said), = each_round(plan, 1)
     came = said[-1].cohort
     away, = {0, 1, 2} - set(came)
@@ -109,10 +109,10 @@ def test_who_is_away_is_not_heard_and_keeps_its_scores(line):
 
 @pytest.mark.parametrize("fields, words", [
     ({}, "neighbours = 3 is too many for 3 clients, since each has only 2 others; set it to 2 or less"),
-    ({"schedule": fl.Lockstep(sampler=fl.InTurn(size=2)), "aggregate": fl.Gossip(topology=fl.LearnedLinks(
+    ({"schedule": fl.Synchronous(sampler=fl.RoundRobin(size=2)), "aggregate": fl.Gossip(topology=fl.LearnedLinks(
         neighbours=2))}, "neighbours = 2 is too many when only 2 of 3 clients participate"),
     ({"partition": fl.IID(clients=1)}, "use at least 2 clients"),
-    ({"server": fl.Momentum()}, "set server to 'ServerSGD'"),
+    ({"server": fl.ServerMomentum()}, "set server to 'ServerSGD'"),
     ({"distribute": fl.Broadcast()}, "set distribute to 'own_models'"),
     ({"aggregate": fl.SybilWall(topology=fl.LearnedLinks(neighbours=1))}, "set aggregate to 'gossip'"),
     ({"aggregate": fl.Gossip(topology=fl.AttackEdges(of=fl.LearnedLinks(neighbours=1), made_up=1))},
@@ -181,7 +181,7 @@ def test_hidden_groups_are_found_at_two_fifths_of_the_bytes():
 @pytest.mark.parametrize("seed", [11, 12, 13])
 def test_learned_links_against_training_alone(seed):
     learned, random = (found(topology, seed)[1] for topology in (fl.LearnedLinks(neighbours=6), fl.Regular(degree=6)))
-    e = fl.recipe("learned-links").changed(seed=seed, aggregate=fl.Mean(), distribute=fl.KeepLayers(layers=("*",)))
+    e = fl.recipe("learned-links").changed(seed=seed, aggregate=fl.Mean(), distribute=fl.LocalLayers(layers=("*",)))
     plan = prepare(e, world_of(e, torch.device("cpu")))
     *_, (state, _) = each_round(plan, e.rounds)
     alone = readings(e, measure(plan, state), e.rounds).metrics["mean_client"]

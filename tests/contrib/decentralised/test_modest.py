@@ -129,7 +129,7 @@ def test_half_of_the_models_are_enough_and_then_the_quickest_make_the_round(some
 
 
 def test_a_round_without_anybody_idles_and_says_so(some):
-    plan = planned(some(schedule=fl.Modest(sample=3, there=fl.Poisson(q=0.01)), rounds=8, **TWENTY))
+    plan = planned(some(schedule=fl.Modest(sample=3, there=fl.PoissonSampler(q=0.01)), rounds=8, **TWENTY))
     before, empty = begin(plan).model, 0
     for state, said in each_round(plan, 8):
         if not said[-1].cohort:
@@ -149,9 +149,9 @@ def test_who_is_there_and_who_trained_is_shown(some):
 # --- what is refused ------------------------------------------------------------------------------------------------
 
 @pytest.mark.parametrize("fields, words", [
-    ({"encode": fl.TopK()}, "encode = top_k sends a compressed difference from it; set encode to 'Uncompressed'"),
-    ({"server": fl.Momentum()}, "no server to keep the state of server = ServerMomentum"),
-    ({"aggregate": fl.FoolsGold()}, "aggregate = fools_gold keeps state between rounds"),
+    ({"encode": fl.TopK()}, "encode = TopK sends a compressed difference from it; set encode to 'Uncompressed'"),
+    ({"server": fl.ServerMomentum()}, "no server to keep the state of server = ServerMomentum"),
+    ({"aggregate": fl.FoolsGold()}, "aggregate = FoolsGold keeps state between rounds"),
     ({"local": fl.SGD(correct=(fl.ControlVariate(),)), "aggregate": fl.Mean(weights="uniform")},
      "remove the correction that uses it"),
     ({"partition": fl.Reuse(clients=6000)}, "6,000 clients are too many; use at most 5,000"),
@@ -162,7 +162,7 @@ def test_what_would_need_a_server_is_refused_with_the_way_out(fields, words, som
 
 @pytest.mark.parametrize("fields", [
     {"aggregate": fl.Median()}, {"local": fl.SGD(correct=(fl.Proximal(),))}, {"attack": fl.LabelFlip()},
-    {"distribute": fl.KeepLayers(layers=("*bias",))}], ids=str)
+    {"distribute": fl.LocalLayers(layers=("*bias",))}], ids=str)
 def test_what_needs_none_works(fields, some):
     *_, (state, _) = each_round(planned(some(schedule=fl.Modest(sample=6), **fields)), 2)
     assert state.round == 2 and state.model.isfinite().all()
@@ -195,8 +195,8 @@ def test_it_learns_as_fast_as_with_a_server_for_a_tenth_of_the_bytes_of_gossip_a
     At time 40, in round 40, 48 of 60 vanish: that round idles, all later ones are full. Accuracy in rounds 39 and 80:
     0.94 0.95, 0.95 0.95, 0.95 0.94, 0.94 0.94, 0.95 0.96."""
     rounds, sent = {}, {}
-    ways = {"modest": {}, "fedavg": {"schedule": fl.Lockstep(sampler=fl.Fixed(m=6))}, "gossip": {
-        "schedule": fl.Lockstep(), "distribute": fl.OwnModels(), "aggregate": fl.Gossip(topology=fl.OnePeer())}}
+    ways = {"modest": {}, "fedavg": {"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=6))}, "gossip": {
+        "schedule": fl.Synchronous(), "distribute": fl.OwnModels(), "aggregate": fl.Gossip(topology=fl.OnePeer())}}
     for name, changes in ways.items():
         span, every = (80 if name == "modest" else 34), (2 if name == "gossip" else 1)
         found = [learned(seed, span, every, **changes) for seed in range(5)]

@@ -62,7 +62,7 @@ def test_who_has_only_neighbours_exactly_alike_mixes_with_nobody(line):
 def test_records_are_what_their_owners_sent_as_long_ago_as_they_are_links_away(dropout, some):
     """On a ring of ten: whatever somebody knows of somebody is that client's model of the round that it says."""
     e = some(distribute=fl.OwnModels(), aggregate=fl.SybilWall(topology=fl.Ring()), net=fl.Logistic(),
-             schedule=fl.Lockstep(dropout=dropout), rounds=8)
+             schedule=fl.Synchronous(dropout=dropout), rounds=8)
     plan = prepare(e, world_of(e, torch.device("cpu")))
     ids, sent, first = torch.arange(10), {}, plan.world.sent.take(begin(plan).model)
     for state, _ in each_round(plan, 8):
@@ -80,7 +80,7 @@ def test_records_are_what_their_owners_sent_as_long_ago_as_they_are_links_away(d
 
 def test_without_records_nobody_hears_of_clients_further_away(some):
     e = some(distribute=fl.OwnModels(), aggregate=fl.SybilWall(topology=fl.Ring(), pass_on=False),
-             schedule=fl.Lockstep(), rounds=3)
+             schedule=fl.Synchronous(), rounds=3)
     *_, (state, said) = each_round(prepare(e, world_of(e, torch.device("cpu"))), 3)
     mine = state.memory["aggregate"].of(torch.arange(10)).own
     assert int((mine["round"] > 0).sum()) == 20 and said[-1].bytes_down == 0
@@ -143,7 +143,7 @@ def test_more_models_than_fit_into_memory_are_refused(some, refused):
 
 def test_liars_beside_made_up_names_are_remarked_on():
     right, other = (prepare(e, world_of(e, torch.device("cpu"))).notes for e in (
-        fl.recipe("sybilwall"), fl.recipe("sybilwall").changed(**{"attack.liars": 0.2})))
+        fl.recipe("sybilwall"), fl.recipe("sybilwall").changed(**{"attack.malicious": 0.2})))
     assert not right and "attaches clients 20 to 39 as Sybils" in other[0]
 
 
@@ -152,7 +152,7 @@ def test_a_codec_shortens_models_and_not_records(line):
     plan = line(rows=THREE, distribute=fl.OwnModels(), aggregate=fl.SybilWall(topology=fl.Ring()), encode=fl.Float16())
     [(_, said)] = each_round(plan, 1)
     assert (said[-1].bytes_up, said[-1].bytes_down) == (6 * (2 + 8), 6 * (8 + 12))
-    assert any("encode = float16 does not compress" in note for note in plan.notes)
+    assert any("encode = Float16 does not compress" in note for note in plan.notes)
 
 
 def test_labels_that_cannot_be_swapped_are_refused(some, refused):
@@ -169,7 +169,7 @@ def against(names, seed, aggregate):
     attacker."""
     links, real = fl.Regular(degree=4), fl.Dirichlet(clients=20, alpha=0.3)
     changes = {"partition": real, "attack": None, "aggregate": aggregate(links)} if not names else {
-        "partition": fl.Reuse(clients=20 + names, of=real), "attack.liars": tuple(range(20, 20 + names)),
+        "partition": fl.Reuse(clients=20 + names, of=real), "attack.malicious": tuple(range(20, 20 + names)),
         "aggregate": aggregate(fl.AttackEdges(of=links, made_up=names))}
     e = fl.recipe("sybilwall").changed(seed=seed, **changes)
     plan = prepare(e, world_of(e, torch.device("cpu")))
@@ -213,7 +213,7 @@ def test_trust_that_is_scaled_before_the_cut_costs_half_of_the_accuracy(monkeypa
 def test_sybilwall_against_training_alone_which_no_attacker_reaches(seed):
     found = {name: against(20, seed, rule) for name, rule in RULES.items()}
     e = fl.recipe("sybilwall").changed(seed=seed, partition=fl.Dirichlet(clients=20, alpha=0.3), attack=None,
-                                       aggregate=fl.Mean(), distribute=fl.KeepLayers(layers=("*",)))
+                                       aggregate=fl.Mean(), distribute=fl.LocalLayers(layers=("*",)))
     plan = prepare(e, world_of(e, torch.device("cpu")))
     *_, (state, _) = each_round(plan, e.rounds)
     alone = readings(e, measure(plan, state), e.rounds).metrics["accuracy"]
@@ -253,7 +253,7 @@ def test_the_same_attacker_meets_a_server():
     for rule in (fl.Mean(weights="uniform"), fl.FoolsGold()):
         e = fl.recipe("sybilwall").changed(
             partition=fl.Reuse(clients=30, of=fl.Dirichlet(clients=15, alpha=0.3)), distribute="broadcast",
-            aggregate=rule, attack=fl.Sybils(liars=tuple(range(15, 30))), rounds=20)
+            aggregate=rule, attack=fl.Sybils(malicious=tuple(range(15, 30))), rounds=20)
         plan = prepare(e, world_of(e, torch.device("cpu")))
         *_, (state, _) = each_round(plan, 20)
         found[rule.name] = readings(e, measure(plan, state), 20).metrics["attack_score"]

@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning"
 def setting():
     return fl.Experiment(task=toy.table(), partition=fl.Quantity(clients=3), net=fl.MLP(hidden=(6, 4)), rounds=5,
                          local=fl.SGD(lr=0.5, epochs=1, batch=None), precision="float64",
-                         schedule=fl.Lockstep(sampler=fl.Fixed(m=2)))
+                         schedule=fl.Synchronous(sampler=fl.UniformSampler(m=2)))
 
 
 def step(layers, loss):
@@ -59,7 +59,7 @@ def test_invalid_cuts(cuts):
 
 
 def test_by_default_layers_are_dropped_until_two_remain(tmp_path):
-    e = setting().changed(rounds=3, schedule=fl.Lockstep(clients=(0,)))
+    e = setting().changed(rounds=3, schedule=fl.Synchronous(clients=(0,)))
     default, two, one = (
         fl.run(e.changed(method=fl.DeepToShallow(cuts=cuts, drop_every=1)), tmp_path / f"{i}", progress=False)
         .model(0)[1].weight for i, cuts in enumerate([None, (2,), (2, 1)]))

@@ -38,7 +38,7 @@ def test_a_run_hands_out_and_counts_each_clients_own_net(mixed, tmp_path, refuse
 
 @pytest.mark.slow
 def test_plain_sgd_trains_the_same_net_as_a_training_that_goes_kind_by_kind(mixed):
-    plain, by_kind = (run(plan_of(mixed(local=local, attack=fl.LabelFlip(liars=(1, 2)))), 1)[0].own.touched
+    plain, by_kind = (run(plan_of(mixed(local=local, attack=fl.LabelFlip(malicious=(1, 2)))), 1)[0].own.touched
                       for local in (fl.SGD(), fl.FeatureDistillation(mu=0, rows=2)))
     torch.testing.assert_close(plain, by_kind)
 
@@ -62,15 +62,15 @@ class Narrow(fl.Net):
 @pytest.mark.parametrize(("fields", "words"), [
     ({"net": [fl.Logistic(), Narrow()]}, ("net.nets.1", "[7]", "[10]", "one logit per class")),
     ({"net": []}, ("net.nets",)),
-    ({"local": "sgd", "distribute": "broadcast", "encode": "secure_sum"}, ("each architecture", "one model")),
+    ({"local": "sgd", "distribute": "broadcast", "encode": "secure_aggregation"}, ("each architecture", "one model")),
     ({"net": fl.WarmStart(of=fl.DifferentNets())}, ("outermost",)),
     ({"net": "mlp", "distribute": "broadcast"}, ("sends no weights", "LocalLayers")),
-    ({"server": "momentum"}, ("no global model to update",)),
+    ({"server": "server_momentum"}, ("no global model to update",)),
     ({"aggregate": "voted_labels"}, ("mixes models",)),
     ({"personalise": "fine_tune"}, ("needs a global model",)),
     ({"probe": "label_inference"}, ("analyses weight updates",)),
     ({"net": ["mlp", "logistic"], "local": "feature_distillation"}, ("net.nets.1", "hidden layer")),
-    ({"encode": "secure_sum", "local": "feature_distillation"}, ("only the sum",)),
+    ({"encode": "secure_aggregation", "local": "feature_distillation"}, ("only the sum",)),
 ])
 def test_what_is_refused_says_why(mixed, refused, fields, words):
     refused(lambda: plan_of(mixed(**fields)), *words)

@@ -12,7 +12,6 @@ from torch.nn import functional as F
 from torch.nn.utils import parameters_to_vector, vector_to_parameters
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.contracts.toy import plan_of, run
 from fedlab_widgets.contrib.distillation.soft_labels import divergence
 from fedlab_widgets.contrib.domain_adaptation.voted_labels import held
@@ -20,6 +19,7 @@ from fedlab_widgets.core.random.seeds import normals
 from fedlab_widgets.engine.metrics.evaluation import accuracies, measure, readings
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.widgets.state.settings.partition_preview import Preview
+from tests.small_recipes import small_recipe
 
 
 def test_the_loss_of_distillation_on_paper():
@@ -109,7 +109,7 @@ def test_common_rows_are_the_clients_and_not_those_of_a_warm_start(mixed):
 
 @pytest.mark.slow
 def test_the_server_replies_to_what_arrived_and_only_to_who_came(mixed):
-    e = mixed(local=fl.FeatureDistillation(rows=6, batch=None), schedule=fl.Lockstep(clients=(1, 2)))
+    e = mixed(local=fl.FeatureDistillation(rows=6, batch=None), schedule=fl.Synchronous(clients=(1, 2)))
     replies = run(plan_of(e.changed(encode=fl.TopK(fraction=0.001))), 1)[0].memory["local"].own["reply"]
     assert replies.ids.tolist() == [1, 2]
     assert len(replies.touched[0].view(6, 10).round(decimals=9).unique(dim=0)) <= 2   # five rows arrived as zeros
@@ -156,7 +156,7 @@ def test_fedmd_beats_learning_alone():
 @pytest.mark.release
 def test_fedd2s_is_about_as_good_as_learning_alone():
     """The gain that the paper reports of dropping layers does not show."""
-    e = former_recipe("fedd2s")
+    e = small_recipe("fedd2s")
     found = compared((3, 4, 5, 6, 7), {
         "fedd2s": e, "no layer leaves": e.changed(**{"local.drop_every": None}),
         "alone": e.changed(local=e.local.sgd, method=fl.LocalOnly()),

@@ -71,8 +71,8 @@ def test_it_equals_a_plain_loop(method, tmp_path, refused):
 
 @pytest.mark.parametrize("changes", [
     {"method": "scaffold"}, {"method": "fedadam", "outputs": 1}, {"method": "ditto"},
-    {"encode": fl.TopK(), "attack": fl.SignFlip(liars=(0, 3))}, {"schedule.dropout": 0.6},
-    {"aggregate": "median", "attack": {"part": "inner_product", "liars": (1, 2)}}], ids=str)
+    {"encode": fl.TopK(), "attack": fl.SignFlip(malicious=(0, 3))}, {"schedule.dropout": 0.6},
+    {"aggregate": "median", "attack": {"part": "inner_product", "malicious": (1, 2)}}], ids=str)
 def test_each_architecture_trains_as_it_would_alone(changes):
     e, nets, _, test = setting(**changes)
     state = run(plan := plan_of(e), 2)[0]
@@ -96,12 +96,12 @@ def test_all_replies_are_the_trained_models_whichever_architecture_reads_them(tm
 @pytest.mark.parametrize(("steps", "learns"), [(0, False), (3, True)])
 def test_feddf_lets_one_architecture_learn_from_another(steps, learns):
     e = setting(method=fl.FedDF(server_steps=steps, public_samples=8))[0]
-    plans = [plan_of(e.changed(attack=attack)) for attack in (None, fl.SignFlip(liars=(0,)))]
+    plans = [plan_of(e.changed(attack=attack)) for attack in (None, fl.SignFlip(malicious=(0,)))]
     assert torch.equal(*(run(p, 1)[0].model[p.architectures[1].columns] for p in plans)) != learns
 
 
 def test_a_run_resumes_and_branches(tmp_path, stopped, same_bits):
-    e = setting(method="fedbn", server="momentum", rounds=3)[0]
+    e = setting(method="fedbn", server="server_momentum", rounds=3)[0]
     whole = fl.run(e, out=tmp_path / "whole", progress=False)
     assert same_bits(fl.open_run(stopped(e, tmp_path / "half", 1)).resume(progress=False).path, whole.path)
     branch = whole.branch(1, out=tmp_path / "branch", progress=False, rounds=4)
@@ -109,7 +109,8 @@ def test_a_run_resumes_and_branches(tmp_path, stopped, same_bits):
 
 
 @pytest.mark.parametrize(("changes", "path"), [
-    ({"encode": "secure_sum"}, "encode"), ({"privatise": "gaussian"}, "privatise"), ({"method": "fedbuff"}, "schedule"),
+    ({"encode": "secure_aggregation"}, "encode"), ({"privatise": "central_dp"}, "privatise"),
+    ({"method": "fedbuff"}, "schedule"),
     ({"method": "gossip"}, "distribute"), ({"method": "fltrust"}, "aggregate"), ({"method": "afl"}, "fairness.0"),
     ({"aggregate": fl.Krum(f=1)}, "aggregate"), ({"method": "fedbn"}, "distribute")], ids=str)
 def test_what_cannot_work_within_an_architecture_is_refused(changes, path):

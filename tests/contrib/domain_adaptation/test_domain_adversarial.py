@@ -22,7 +22,7 @@ def setting(y=Y, **changes):
     task = fl.from_arrays(X[:24], y[:24], client=torch.arange(24) // 8, validation=0, test=(X[24:], y[24:]))
     return fl.Experiment(**{"task": task, "partition": fl.Natural(), "net": fl.MLP(hidden=(5,)), "rounds": 2,
                             "local": fl.SGD(lr=0.5, epochs=2, batch=None), "precision": "float64",
-                            "schedule": fl.Lockstep(clients=(1, 2))} | changes)
+                            "schedule": fl.Synchronous(clients=(1, 2))} | changes)
 
 
 def test_the_classifier_descends_and_the_features_ascend(tmp_path):
@@ -71,7 +71,7 @@ def test_group_effect_is_what_the_new_model_loses_against_the_clients(y, aggrega
 
 @pytest.mark.parametrize("changes", [
     {"method": fl.DomainAdversarial(target=1)}, {"method": fl.DomainAdversarial(), "net": fl.Logistic()},
-    {"method": fl.DomainAdversarial(), "privatise": fl.Gaussian()}, {"evaluate": MEASURED, "method": fl.FedPer()},
-    {"evaluate": MEASURED, "encode": fl.SecureSum()}, {"evaluate": MEASURED, "privatise": fl.Gaussian()}])
+    {"method": fl.DomainAdversarial(), "privatise": fl.CentralDP()}, {"evaluate": MEASURED, "method": fl.FedPer()},
+    {"evaluate": MEASURED, "encode": fl.SecureAggregation()}, {"evaluate": MEASURED, "privatise": fl.CentralDP()}])
 def test_refused(changes):
     assert {*setting().problems(**changes)} - {*setting().problems(**dict([*changes.items()][1:]))}

@@ -38,7 +38,7 @@ def test_the_distance_is_that_of_all_pairs():
 
 
 def matching(some, **fields):
-    return some(**{"partition": fl.IID(clients=5), "schedule": fl.Lockstep(clients=(1, 2, 3, 4)), "rounds": 1,
+    return some(**{"partition": fl.IID(clients=5), "schedule": fl.Synchronous(clients=(1, 2, 3, 4)), "rounds": 1,
                    "local": fl.SGD(lr=0.05, batch=16, correct=(fl.MatchFeatures(),))} | fields)
 
 
@@ -56,7 +56,7 @@ def test_clients_download_the_rows_and_without_strength_nothing_changes(some, pl
 
 
 def test_what_it_cannot_work_with(some, played, refused):
-    refused(lambda: played(matching(some, net=fl.Logistic()), fl.Stacked()), "logistic", "mlp or cnn")
-    refused(lambda: played(matching(some, schedule=fl.Lockstep()), fl.Stacked()), "target = 0", "schedule.clients")
+    refused(lambda: played(matching(some, net=fl.Logistic()), fl.Stacked()), "Logistic", "MLP or cnn")
+    refused(lambda: played(matching(some, schedule=fl.Synchronous()), fl.Stacked()), "target = 0", "schedule.clients")
     far = fl.SGD(correct=(fl.MatchFeatures(target=9),))
     refused(lambda: played(matching(some, local=far), fl.Stacked()), "target = 9", "0 to 4")

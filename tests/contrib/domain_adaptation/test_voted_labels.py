@@ -7,11 +7,11 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.contrib.domain_adaptation.voted_labels import poll
 from fedlab_widgets.core.events import Evaluated, Shown
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
+from tests.small_recipes import small_recipe
 
 pytestmark = pytest.mark.slow
 
@@ -24,7 +24,7 @@ def test_the_commonest_label_wins_and_the_likelier_of_two():
 
 
 def voting(some, **fields):
-    others = fl.Lockstep(clients=tuple(range(1, 5)))
+    others = fl.Synchronous(clients=tuple(range(1, 5)))
     return some(**{"partition": fl.IID(clients=5), "schedule": others, "aggregate": fl.VotedLabels()} | fields)
 
 
@@ -60,11 +60,11 @@ def test_what_it_cannot_work_with(some, played, refused):
     def run(**fields):
         return lambda: played(voting(some, **fields), fl.Stacked())
 
-    refused(run(schedule=fl.Lockstep()), "target = 0", "schedule.clients")
-    refused(run(schedule=fl.Lockstep(clients=(1,))), "two voters", "schedule.clients")
+    refused(run(schedule=fl.Synchronous()), "target = 0", "schedule.clients")
+    refused(run(schedule=fl.Synchronous(clients=(1,))), "two voters", "schedule.clients")
     refused(run(aggregate=fl.VotedLabels(target=7)), "target = 7", "0 to 4")
-    refused(run(distribute=fl.KeepLayers(layers=("3.*",))), "LocalLayers", "broadcast")
-    refused(run(server=fl.Momentum()), "ServerMomentum", "ServerSGD")
+    refused(run(distribute=fl.LocalLayers(layers=("3.*",))), "LocalLayers", "broadcast")
+    refused(run(server=fl.ServerMomentum()), "ServerMomentum", "ServerSGD")
     plan, _ = played(voting(some, rounds=1), fl.Stacked())
     for rows, words in (([0, 9, 9, 9, 9], "has no samples"), ([9, 0, 0, 0, 0], "holds all the samples")):
         shards = replace(plan.world.shards, train=torch.tensor(rows))
@@ -74,7 +74,7 @@ def test_what_it_cannot_work_with(some, played, refused):
 
 def last(played, **changes):
     """The last figures of the recipe, of three seeds by which none of its settings was chosen."""
-    return [[e.metrics for e, _ in played(former_recipe("fedka").changed(seed=seed, **changes), fl.Stacked())[1]
+    return [[e.metrics for e, _ in played(small_recipe("fedka").changed(seed=seed, **changes), fl.Stacked())[1]
              if isinstance(e, Evaluated) and "accuracy" in e.metrics][-1] for seed in (3, 4, 5)]
 
 

@@ -14,11 +14,12 @@ from fedlab_widgets.contrib.heavy_hitters.prefixes import LAST, NONE, Candidates
 from fedlab_widgets.contrib.heavy_hitters.tree_views import scores, truth
 from fedlab_widgets.contrib.oracle import GRR, OLH, OUE, LeastVariance
 from fedlab_widgets.core.events import RoundEnded
+from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import Cohort
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.experiments.recipes import recipe
-from fedlab_widgets.parts.schedule import Lockstep
+from fedlab_widgets.parts.schedule import Synchronous
 
 ORACLES = json.loads((Path(__file__).parents[2] / "oracles" / "privacy.json").read_text())
 KINDS = {"grr": GRR(), "oue": OUE(), "olh": OLH()}
@@ -65,7 +66,7 @@ def test_reports_have_that_mean_and_that_variance(oracle):
     # has a relative deviation of sqrt(2 / 2000) = 3 %: 13 % is four of them; so are 4 deviations of the mean.
     parties, n, d, eps = 2000, 100, 12, 1.0
     values = torch.tensor([3] * 20 + [0, 1, 2, 4, 6, 7, 8, 9] * 10).expand(parties, -1)
-    keys = fl.seeds.keys(1, "test", 0, torch.arange(parties * n)).view(parties, n)
+    keys = seeds.keys(1, "test", 0, torch.arange(parties * n)).view(parties, n)
     domains = torch.full((parties,), d)
     there = torch.ones(parties, n, dtype=torch.bool)
     counts = oracle.ask(values, there, domains, eps, keys, d + 2)
@@ -164,7 +165,7 @@ def test_without_noise_the_most_frequent_items_are_found(shared):
 
 def test_a_party_that_stays_away_is_not_counted():
     for client, due in ((0, [2, 13]), (1, [2, 6])):
-        plan = planned(tiny(PARTIES, schedule=Lockstep(clients=(client,))))
+        plan = planned(tiny(PARTIES, schedule=Synchronous(clients=(client,))))
         assert sorted(listed(plan.world, run(plan, 2)[0].model[None])[0][0, :2].tolist()) == due
 
 
@@ -231,10 +232,11 @@ def test_the_tree_beats_parties_alone_and_shows_what_it_keeps():
 def test_what_does_not_fit_is_refused_in_a_sentence():
     e = recipe("heavy-hitters").changed(**{"task.users": (50, 40), "task.rare": 20})
     for changes, word in (({"net": "mlp"}, "prefix_tree"), ({"aggregate": "mean"}, "sum_by_item"),
-                          ({"local": "sgd"}, "prefix_extension"), ({"server": {"part": "apply", "lr": 0.5}}, "lr 1"),
-                          ({"privatise": "local_noise"}, "accepts values"), ({"rounds": 9}, "set rounds to 8"),
+                          ({"local": "sgd"}, "prefix_extension"),
+                          ({"server": {"part": "server_sgd", "lr": 0.5}}, "lr 1"),
+                          ({"privatise": "local_dp"}, "accepts values"), ({"rounds": 9}, "set rounds to 8"),
                           ({"local.step": 3}, "does not divide"), ({"net.width": 5}, "net.width"),
-                          ({"task.bits": 4}, "task.bits"), ({"distribute": "own_models"}, "own_models")):
+                          ({"task.bits": 4}, "task.bits"), ({"distribute": "own_models"}, "OwnModels")):
         with pytest.raises(fl.BadInput, match=word):
             planned(e.changed(**changes))
 

@@ -6,7 +6,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
 from fedlab_widgets.contrib.hierarchical.leaf_spine import loads
-from fedlab_widgets.core.types import Memory
+from fedlab_widgets.core.types import PartState
 
 pytestmark = pytest.mark.slow
 
@@ -18,7 +18,7 @@ PAPER = {"speed": 1.0, "link": 8000.0, "spines": 1, "cold": 10.0}
 
 def ends(tree, arrived, warm):
     """When the server has the sum, and which aggregators are warm then."""
-    mine = tree.init() | Memory(shared={"server warm": torch.tensor(warm)})
+    mine = tree.init() | PartState(shared={"server warm": torch.tensor(warm)})
     end, after = tree.summed(torch.tensor(arrived, dtype=torch.float64), GB, KEY, mine)
     return end, after.shared["server warm"].tolist()
 
@@ -52,9 +52,9 @@ def test_a_tree_on_paper():
     assert ends(tree, [0] * 6, [2, 0])[0] == 14   # 10 + 2 + 1 + 1, long after all else
 
 
-@pytest.mark.parametrize("encode", ["update", "secure_sum"])
+@pytest.mark.parametrize("encode", ["uncompressed", "secure_aggregation"])
 def test_the_model_is_that_of_one_server(some, encode):
-    e = some(partition=fl.IID(clients=20), schedule=fl.Lockstep(dropout=0.2), aggregate=fl.Mean(weights="uniform"),
+    e = some(partition=fl.IID(clients=20), schedule=fl.Synchronous(dropout=0.2), aggregate=fl.Mean(weights="uniform"),
              encode=encode, local=fl.SGD(batch=16, correct=(fl.ControlVariate(),)),
              network=fl.AggregatorTree(nodes=4, capacity=6, fan_in=2))
     models = [run(plan_of(e.changed(seed=0, network=network)), 2)[0].model
@@ -85,7 +85,7 @@ def test_splitting_few_flows_is_as_good_as_spraying_all(spines):
 
 def test_aggregators_of_the_last_round_are_still_warm(some):
     e = some(network=fl.AggregatorTree(nodes=3, capacity=8, fan_in=2, cold=50.0), partition=fl.IID(clients=24),
-             schedule=fl.Lockstep(sampler=fl.Poisson(q=0.6)), rounds=8)
+             schedule=fl.Synchronous(sampler=fl.PoissonSampler(q=0.6)), rounds=8)
     plan, state, used, started = plan_of(e), None, [], []
     for _ in range(8):
         state, said = run(plan, 1, state)
@@ -106,7 +106,7 @@ def test_what_a_tree_cannot_do_is_said_before_the_run(refused, some):
     tree = {"part": "aggregator_tree"}
     for field, value in (("fan_in", 1), ("nodes", 0), ("capacity", 0), ("link", 0), ("server", 0), ("spines", 0)):
         refused(lambda f=field, v=value: fl.Experiment().changed(network={**tree, f: v}), f"network.{field} = {value}")
-    refused(lambda: fl.Experiment().changed(network=tree, aggregate="median"), "median", "'mean'", "one place")
+    refused(lambda: fl.Experiment().changed(network=tree, aggregate="median"), "Median", "'mean'", "one place")
     refused(lambda: fl.recipe("fedbuff").changed(network=tree), "BufferedAsync", "'Synchronous'")
     small = some(network=fl.AggregatorTree(nodes=2, capacity=3))
     refused(lambda: plan_of(small), "network.nodes = 2", "8 are sampled per round", "to 3 or more")
@@ -114,7 +114,7 @@ def test_what_a_tree_cannot_do_is_said_before_the_run(refused, some):
 
 def test_a_run_shows_its_tree(tmp_path, some):
     e = some(network=fl.AggregatorTree(nodes=3, capacity=4, fan_in=2), partition=fl.IID(clients=10),
-             schedule=fl.Lockstep())
+             schedule=fl.Synchronous())
     run = fl.run(e, out=tmp_path / "run", progress=False)
     tree = run.views["tree of aggregators"][-1][1]
     boxes = [tuple(box) for box in tree.values]   # level, first and last client, how many

@@ -121,7 +121,7 @@ def test_the_model_learns_only_if_the_bonus_covers_the_effort():
 
 def test_perfect_labellers_train_like_sgd_on_a_users_model():
     e = fl.Experiment(task=fl.HeartDisease(), net=torch.nn.Sequential(torch.nn.Linear(14, 2), torch.nn.Dropout(0.1)),
-                      attack=fl.LabelFlip(liars=[1]), rounds=2)
+                      attack=fl.LabelFlip(malicious=[1]), rounds=2)
     plain, paid = (fl.run(e.changed(local=local), progress=False).history.loss.tolist()
                    for local in (fl.SGD(), fl.PaidLabels(skill=(1,))))
     assert paid == pytest.approx(plain, rel=1e-5)

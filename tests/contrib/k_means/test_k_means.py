@@ -75,7 +75,7 @@ def test_an_empty_cluster_stays_or_is_reseeded(go):
 @pytest.mark.slow
 def test_sampled_clients_equal_a_plain_loop(go):
     shards = np.array_split(np.arange(300), 4)
-    run = go(partition=[*map(list, shards)], schedule=fl.Lockstep(sampler=fl.Fixed(m=2)))
+    run = go(partition=[*map(list, shards)], schedule=fl.Synchronous(sampler=fl.UniformSampler(m=2)))
     expected = INIT
     for event in (event for event in run.events if isinstance(event, RoundEnded)):
         assert len(event.cohort) == 2
@@ -102,7 +102,7 @@ def test_unlabelled_data_on_any_scale(go, scale, shift):
 def test_neither_targets_nor_samples_reach_the_initial_centres(go):
     regression = go(task=fl.from_arrays(X, np.linspace(0, 900, 400), test=TEST, validation=0))
     np.testing.assert_array_equal(regression.predict(X), lloyd(X[:300]).predict(X))
-    nobody = fl.Lockstep(sampler=fl.Poisson(q=1e-6))
+    nobody = fl.Synchronous(sampler=fl.PoissonSampler(q=1e-6))
     first, second = (go(task=fl.from_arrays(x), net=fl.Centres(), schedule=nobody, rounds=1) for x in (X, 1 - X))
     np.testing.assert_array_equal(centres(first), centres(second))
 
@@ -126,10 +126,10 @@ def test_images_of_a_dataset(go):
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_the_statistics_are_summed_securely_clipped_and_noised(go):
     clean = go()
-    np.testing.assert_allclose(centres(go(encode=fl.SecureSum())), centres(clean), atol=1e-3)
-    clipped = go(privatise=fl.Gaussian(clip=10, noise_multiplier=0), aggregate=CENTRAL)
+    np.testing.assert_allclose(centres(go(encode=fl.SecureAggregation())), centres(clean), atol=1e-3)
+    clipped = go(privatise=fl.CentralDP(clip=10, noise_multiplier=0), aggregate=CENTRAL)
     np.testing.assert_allclose(centres(clipped), centres(clean), atol=1e-12)
-    noisy = go(privatise=fl.Gaussian(epsilon=1, secret_noise=False), aggregate=CENTRAL)
+    noisy = go(privatise=fl.CentralDP(epsilon=1, secret_noise=False), aggregate=CENTRAL)
     assert 0.1 < abs(centres(noisy) - centres(clean)).max() < np.inf
 
 
@@ -151,7 +151,8 @@ def test_on_a_gpu(go):
 @pytest.mark.slow
 @pytest.mark.parametrize("changes", [
     {"net": "mlp"}, {"net": "tree_ensemble"}, {"local": "sgd"}, {"server": "adam"}, {"server.lr": 0.5},
-    {"fairness": "parity_penalty"}, {"distribute": "keep_layers"}, {"personalise": "fine_tune"}, {"schedule": "buffer"},
+    {"fairness": "parity_penalty"}, {"distribute": "local_layers"}, {"personalise": "fine_tune"},
+    {"schedule": "buffered_async"},
     {"attack": "label_flip"}, {"probe": "gradient_inversion"}, {"local.lr": 0.1}, {"local.epochs": 2},
     {"net.clusters": 5}, {"net.init": INIT[:, :9]}], ids=lambda changes: "-".join(changes))
 def test_what_cannot_work_is_refused_before_the_run(changes):

@@ -114,7 +114,7 @@ def test_bad_input_is_refused(refused):
 
 
 def test_a_task_with_a_loss_of_its_own_is_refused(line, refused):
-    refused(lambda: line(local=BagSGD(bag=1)), "custom loss", "bag_sgd")
+    refused(lambda: line(local=BagSGD(bag=1)), "custom loss", "BagSGD")
 
 
 def test_too_few_bags_for_the_weights_are_told():

@@ -7,10 +7,10 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.contrib.offsite.emulator import blocks_of, clustered, hidden_states, linear_cka, uniform
 from fedlab_widgets.engine.metrics.evaluation import measure, readings
+from tests.small_recipes import small_recipe
 
 from ...parts.net.test_hugging_face import save_tokenizer
 
@@ -50,7 +50,7 @@ def test_clients_learn_nothing_from_withheld_blocks():
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:net = offsite freezes a model with random weights")
+@pytest.mark.filterwarnings("ignore:net = Offsite freezes a model with random weights")
 def test_the_owner_gets_its_net_back_with_other_ends(tmp_path):
     e = small(choose="clustered", repeat=True, distil=2)
     run, plain = fl.run(e, out=tmp_path / "run", progress=False), toy.plan_of(e.changed(net=DEEP)).world
@@ -72,7 +72,6 @@ def test_the_emulator_is_sent_once_and_a_repeated_block_too(repeat):
     ends, emulator = 3 * 4 * 2 * BLOCK, 3 * 4 * (2 * BLOCK + TABLES)
     assert [(s["bytes_up"], s["bytes_down"]) for s in toy.run(plan, 2)[1] if s["event"] == "RoundEnded"] == [
         (ends, ends + emulator), (ends, ends)]
-    assert 2 * 3 * e.distribute.expected(plan, 0) == 2 * ends + emulator
 
 
 @pytest.mark.slow
@@ -118,7 +117,7 @@ def test_distilling_brings_the_emulator_nearer():
 
 @pytest.mark.parametrize("fields, words", [
     ({"ends": 3}, ("net.ends = 3", "1 to 2")), ({"kept": 4}, ("net.kept = 4", "1 to 3")),
-    ({"of": fl.MLP()}, ("net.of = mlp", "austen_transformer")), ({"of": fl.Lora(of=DEEP)}, ("no trainable weights",)),
+    ({"of": fl.MLP()}, ("net.of = MLP", "austen_transformer")), ({"of": fl.LoRA(of=DEEP)}, ("no trainable weights",)),
     ({"inner": 3}, ("net.inner = 3", "0 to 2")), ({"inner": 2, "distil": 1}, ("net.inner = 2", "0 to 1")),
     ({"of": fl.Offsite()}, ("wraps an offsite model",))])
 def test_refused(refused, fields, words):
@@ -144,7 +143,7 @@ def test_on_a_model_of_transformers(kind, lora, tmp_path):
     plain = toy.plan_of(small().changed(net=net)).world
     before = torch.nn.functional.cross_entropy(plain.net(plain.data.test_x).logits, plain.data.test_y).item()
     for i, how in enumerate(({"distil": 5}, {"choose": "clustered", "repeat": True})):
-        e = small(of=fl.Lora(of=net) if lora else net, **how).changed(local=fl.AdamW(lr=0.01, steps=8, keep=True))
+        e = small(of=fl.LoRA(of=net) if lora else net, **how).changed(local=fl.AdamW(lr=0.01, steps=8, keep=True))
         run = fl.run(e, out=tmp_path / str(i), progress=False)
         first, last = (run.history.iloc[at] for at in (0, -1))
         assert last.zero_shot_loss == pytest.approx(before, rel=1e-5)
@@ -155,7 +154,7 @@ def test_on_a_model_of_transformers(kind, lora, tmp_path):
 @pytest.mark.release
 def test_the_claims_of_the_papers():
     offsite = fl.recipe("offsite")
-    ways = {"offsite": offsite, "uniform": offsite.changed(**{"net.distil": 0}), "crash": former_recipe("crash"),
+    ways = {"offsite": offsite, "uniform": offsite.changed(**{"net.distil": 0}), "crash": small_recipe("crash"),
             "full": offsite.changed(net=fl.AustenTransformer(), **{"local.lr": 0.003})}
     found = {}
     for name, e in ways.items():

@@ -28,7 +28,7 @@ def plan_of(path, lora=False, labels=None, **net):
     model = fl.HuggingFace(path=path)
     return toy.plan_of(fl.Experiment(
         task=fl.from_texts(TEXTS, labels, tokenizer=path, validation=0), partition=fl.IID(clients=2), rounds=2,
-        net=fl.Offsite(of=fl.Lora(of=model) if lora else model, kept=2, rows=8, **net), distribute=fl.FrozenOnce(),
+        net=fl.Offsite(of=fl.LoRA(of=model) if lora else model, kept=2, rows=8, **net), distribute=fl.FrozenOnce(),
         local=fl.AdamW(lr=0.01, steps=2, batch=None), evaluate=fl.Evaluation(every=2)))
 
 

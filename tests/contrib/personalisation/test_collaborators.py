@@ -7,10 +7,11 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.contrib.personalisation.critical import most
 from fedlab_widgets.contrib.personalisation.mask_overlap import choose, overlaps
+from fedlab_widgets.core import events
 from fedlab_widgets.core.data.client_data import Data
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.threads import one_thread
-from fedlab_widgets.core.types import Cohort, Memory, never
+from fedlab_widgets.core.types import Cohort, PartState, never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import begin, prepare
@@ -19,7 +20,7 @@ from fedlab_widgets.parts.aggregate import Collaborators
 from fedlab_widgets.parts.correct import Critical
 from fedlab_widgets.parts.distribute import OwnModels
 from fedlab_widgets.parts.partition import Dirichlet
-from fedlab_widgets.parts.schedule import Fixed, Lockstep
+from fedlab_widgets.parts.schedule import Synchronous, UniformSampler
 
 pytestmark = pytest.mark.slow
 
@@ -51,7 +52,7 @@ def cohort(round, ids):
 def combined(rule, models, masks, round=1, weights=None, ids=None):
     rows, count = torch.cat([torch.tensor(models), torch.tensor(masks)], dim=1).double(), len(models)
     ids = ids or list(range(count))
-    mine = Memory({name: torch.full((count, 6), 0.25, dtype=torch.float64) for name in ("overlap", "chosen")})
+    mine = PartState({name: torch.full((count, 6), 0.25, dtype=torch.float64) for name in ("overlap", "chosen")})
     weights = torch.ones(count, dtype=torch.float64) if weights is None else torch.tensor(weights).double()
     return rule.combine(None, [rows], weights, count, cohort(round, ids), mine)
 
@@ -63,7 +64,7 @@ def test_the_most_sensitive_of_each_tensor_are_critical():
     plan = planned(RECIPE)
     world, draw = plan.world, np.random.default_rng(0)
     start, move = (torch.from_numpy(draw.normal(size=(3, world.layout.total))).float() for _ in range(2))
-    sent, kept = Critical(tau=0.5).finish(world, start, start + move, torch.ones(3, 1), Memory())
+    sent, kept = Critical(tau=0.5).finish(world, start, start + move, torch.ones(3, 1), PartState())
     at, mask, c = 0, sent["critical"].numpy(), world.sent.take(((start + move - start) * (start + move)).abs()).numpy()
     for n, k in ((4096, 2048), (64, 32), (640, 320), (10, 5)):
         some, these = c[:, at:at + n], mask[:, at:at + n]
@@ -175,12 +176,12 @@ def test_with_nothing_critical_it_is_federated_averaging():
 def test_with_everything_critical_and_the_time_over_clients_learn_alone():
     """What moved is their own; what did not, behind a dead unit or a dark pixel, is critical to nobody at all."""
     e = RECIPE.changed(**{"local.correct.0.tau": 1.0, "aggregate.beta": 1, "precision": "float64"})
-    plan, home = planned(e), planned(e.changed(**{"local.correct": (), "distribute": fl.KeepLayers(layers=("*",)),
+    plan, home = planned(e), planned(e.changed(**{"local.correct": (), "distribute": fl.LocalLayers(layers=("*",)),
                                                   "aggregate": fl.Mean(weights="uniform")}))
     state = after(plan, 1)[0]
     alone = begin(home)
     alone.own.scatter(torch.arange(10), home.world.layout.real.take(own(plan, state)))
-    alone = after(home, 1, fl.types.State(alone.model, alone.own, alone.memory, 1, 1.0, 10))[0]
+    alone = after(home, 1, fl.RunState(alone.model, alone.own, alone.memory, 1, 1.0, 10))[0]
     take, start = plan.world.sent.take, own(plan, state)
     ours, theirs, mean = take(own(plan, after(plan, 1, state)[0])), own(home, alone), own(home, alone).mean(0)
     moved = ((theirs - take(start)) * theirs).abs() > 0
@@ -197,7 +198,7 @@ def ran():
 def test_pairs_find_each_other(ran):
     """In rounds 1 to 8 of 20 the partner is a collaborator more than twice as often as any other client."""
     _, _, said = ran
-    chosen = torch.tensor([e.views["collaborators"]["values"] for e in said if isinstance(e, fl.events.Shown)])
+    chosen = torch.tensor([e.views["collaborators"]["values"] for e in said if isinstance(e, events.Shown)])
     i = torch.arange(10)
     partner = chosen[:, i, i ^ 1].mean()
     others = (chosen.sum() - 80 - chosen[:, i, i ^ 1].sum()) / (8 * 10 * 8)
@@ -206,7 +207,7 @@ def test_pairs_find_each_other(ran):
 
 def test_what_it_shows_and_what_it_sends(ran):
     _, _, said = ran
-    views = [e.views for e in said if isinstance(e, fl.events.Shown)][-1]
+    views = [e.views for e in said if isinstance(e, events.Shown)][-1]
     assert list(views) == ["mask overlap", "collaborators"]
     near, chosen = (torch.tensor(views[name]["values"]) for name in views)
     assert near.shape == chosen.shape == (10, 10) and views["mask overlap"]["labels"] == tuple("0123456789")
@@ -225,7 +226,7 @@ def test_with_updates_cut_to_a_tenth(ran):
 
 
 def test_some_clients_a_round():
-    plan = planned(RECIPE.changed(schedule=Lockstep(sampler=Fixed(m=4))))
+    plan = planned(RECIPE.changed(schedule=Synchronous(sampler=UniformSampler(m=4))))
     first, _ = after(plan, 1)
     before = own(plan, first).clone()
     state, said = after(plan, 1, first)
@@ -243,7 +244,7 @@ def test_some_clients_a_round():
     ({"aggregate": fl.Mean(weights="uniform"), "distribute": fl.Broadcast()}, "set aggregate to 'collaborators'"),
     ({"local.correct": ()}, "set local.correct to 'critical'"),
     ({"distribute": fl.Broadcast()}, "set distribute to 'own_models'"),
-    ({"server": fl.Apply(lr=0.5)}, "set server to 'ServerSGD'"),
+    ({"server": fl.ServerSGD(lr=0.5)}, "set server to 'ServerSGD'"),
 ])
 def test_neighbours_that_do_not_fit_are_refused_with_the_way_out(changes, says):
     with pytest.raises(fl.BadInput, match=says):

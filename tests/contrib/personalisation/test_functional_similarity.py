@@ -12,6 +12,7 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.contrib.personalisation.functional_similarity import questions, shares
+from fedlab_widgets.core import events
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
@@ -65,7 +66,7 @@ def test_shares_by_hand():
 def test_a_round_against_models_that_answer_one_by_one():
     """The nets as torch's own modules, the formula in NumPy."""
     plan = planned(precision="float64", aggregate=fl.FunctionalSimilarity(tau=4, questions=20))
-    alone = planned(precision="float64", aggregate=fl.Mean(), distribute=fl.KeepLayers(layers=("*",)))
+    alone = planned(precision="float64", aggregate=fl.Mean(), distribute=fl.LocalLayers(layers=("*",)))
     world = plan.world
     trained = world.layout.real.put(after(alone, 1)[0].own.gather(torch.arange(6)))
     answers = []
@@ -85,13 +86,13 @@ def test_a_round_against_models_that_answer_one_by_one():
 def test_those_who_answer_alike_learn_from_each_other():
     """Odd and even clients contradict each other; nobody says who is which."""
     said = after(planned(), 10)[1]
-    share = torch.tensor([e.views["similarity"]["values"] for e in said if isinstance(e, fl.events.Shown)][-1])
+    share = torch.tensor([e.views["similarity"]["values"] for e in said if isinstance(e, events.Shown)][-1])
     same = torch.arange(6)[:, None] % 2 == torch.arange(6) % 2
     assert share.sum(1).tolist() == pytest.approx([1] * 6, abs=1e-5) and share[same].mean() > 5 * share[~same].mean()
 
 
 def test_who_did_not_come_has_no_share():
-    plan = planned(schedule=fl.Lockstep(sampler=fl.Fixed(m=3)))
+    plan = planned(schedule=fl.Synchronous(sampler=fl.UniformSampler(m=3)))
     state, said = after(plan, 1)
     came = torch.zeros(6, dtype=torch.bool)
     came[said[-1].cohort] = True
@@ -109,7 +110,7 @@ def test_nets_that_read_tokens_are_asked_tokens():
 
 @pytest.mark.parametrize("changes, says", [
     ({"distribute": fl.Broadcast()}, "set distribute to 'own_models'"),
-    ({"server": fl.Apply(lr=0.5)}, "set server to 'ServerSGD'"),
+    ({"server": fl.ServerSGD(lr=0.5)}, "set server to 'ServerSGD'"),
 ])
 def test_neighbours_that_do_not_fit_are_refused_with_the_way_out(changes, says):
     with pytest.raises(fl.BadInput, match=says):
@@ -158,7 +159,7 @@ def test_dp_sgd_on_a_built_in_graph_names_its_unit(task):
 def test_graph_networks_are_compared_by_their_mean_embedding_of_a_random_graph():
     fields = {"task": fl.Counties(min_counties=110), "net": fl.GCN(hidden=4), "precision": "float64"}
     plan = planned(aggregate=fl.FunctionalSimilarity(tau=4, questions=20), **fields)
-    alone = planned(aggregate=fl.Mean(), distribute=fl.KeepLayers(layers=("*",)), **fields)
+    alone = planned(aggregate=fl.Mean(), distribute=fl.LocalLayers(layers=("*",)), **fields)
     world, ids = plan.world, torch.arange(plan.world.clients)
     trained, x = world.layout.real.put(after(alone, 1)[0].own.gather(ids)), random_graph(world, 20)
     assert len(x) == 100 and 1.4 < (x[:, 1:, 0] > 0).sum() / 100 < 2.4, "five blocks, with 1.9 neighbours expected"
@@ -181,7 +182,7 @@ def majority_class(e):
 def test_a_real_graph():
     """The learning rate and tau were chosen for each method on the seeds 100 and 101."""
     plain = {"net": fl.GCN(), "local.correct": (), "aggregate": fl.Mean()}
-    ways = {"FED-PUB": {}, "alone": plain | {"distribute": fl.KeepLayers()},
+    ways = {"FED-PUB": {}, "alone": plain | {"distribute": fl.LocalLayers()},
             "FedAvg": plain | {"distribute": fl.Broadcast(), "local.lr": 0.3},
             "fine-tuned": plain | {"distribute": fl.Broadcast(), "local.lr": 0.03,
                                    "personalise": fl.FineTune(epochs=3)}}
@@ -204,7 +205,7 @@ def on_graphs(tmp_path, seed, **changes):
     the share of weights in use."""
     e = fl.recipe("fed-pub").changed(**{"task.seed": seed, "seed": seed, **changes})
     run = fl.run(e, out=tmp_path / f"{seed} {len([*tmp_path.iterdir()])}", progress=False)
-    views = [{}, *(event.views for event in run.events if isinstance(event, fl.events.Shown))][-1]
+    views = [{}, *(event.views for event in run.events if isinstance(event, events.Shown))][-1]
     share = torch.tensor(views["similarity"]["values"]) if "similarity" in views else torch.ones(16, 16)
     used = views["mask"]["values"][0] if "mask" in views else 1.0
     same = torch.arange(16)[:, None] % 2 == torch.arange(16) % 2
@@ -220,7 +221,7 @@ def test_graphs_that_contradict_each_other(tmp_path):
             "without masks": plain | {"distribute": fl.OwnModels()},
             "the same, tau = 1": plain | {"distribute": fl.OwnModels(), "aggregate.tau": 1},
             average: plain | {"aggregate": fl.Mean(weights="samples"), "distribute": fl.Broadcast()},
-            alone: plain | {"aggregate": fl.Mean(weights="samples"), "distribute": fl.KeepLayers(layers=("*",))},
+            alone: plain | {"aggregate": fl.Mean(weights="samples"), "distribute": fl.LocalLayers(layers=("*",))},
             sparse: {"rounds": 80, "local.correct": fl.L1Penalty(strength=0.01, layers=("mask.*",)), "net.cut": 0.01}}
     found = {way: np.array([on_graphs(tmp_path, seed, **c) for seed in range(3)]) for way, c in ways.items()}
     for way, runs in found.items():
@@ -236,7 +237,7 @@ def test_graphs_against_the_simplest_baselines_on_fresh_seeds(tmp_path):
     seeds = 11, 12, 13
     plain = {"net": fl.MLP(hidden=(32,)), "local.correct": (), "aggregate": fl.Mean(weights="samples")}
     ways = {"fed-pub": {}, "FedAvg": plain | {"distribute": fl.Broadcast()},
-            "alone": plain | {"distribute": fl.KeepLayers(layers=("*",))}}
+            "alone": plain | {"distribute": fl.LocalLayers(layers=("*",))}}
     found = pd.DataFrame({way: [on_graphs(tmp_path, seed, **c)[0] for seed in seeds] for way, c in ways.items()})
     found["majority class"] = [majority_class(fl.recipe("fed-pub").changed(seed=seed, **{"task.seed": seed}))
                                for seed in seeds]
@@ -251,7 +252,7 @@ def test_digits_of_clients_in_pairs(tmp_path):
     local = fl.SGD(lr=0.1, momentum=0.9, epochs=5, batch=20)
     ways = {"FedCAC": {}, "functional similarity": {"aggregate": fl.FunctionalSimilarity(), "local": local},
             "FedAvg": {"aggregate": fl.Mean(), "distribute": fl.Broadcast(), "local": local},
-            "alone": {"aggregate": fl.Mean(), "distribute": fl.KeepLayers(layers=("*",)), "local": local}}
+            "alone": {"aggregate": fl.Mean(), "distribute": fl.LocalLayers(layers=("*",)), "local": local}}
     found = {way: [fl.run(fl.recipe("fedcac").changed(seed=seed, **changes), out=tmp_path / f"{way} {seed}",
                           progress=False).history.mean_client.iloc[-1] for seed in range(3)]
              for way, changes in ways.items()}
@@ -264,7 +265,7 @@ def test_digits_of_clients_in_pairs(tmp_path):
 @pytest.mark.filterwarnings("ignore:the test set uses the labels")
 def test_digits_that_two_groups_name_differently(tmp_path):
     ways = {"functional-similarity": {}, "FedAvg": {"aggregate": fl.Mean(), "distribute": fl.Broadcast()},
-            "alone": {"aggregate": fl.Mean(), "distribute": fl.KeepLayers(layers=("*",))}}
+            "alone": {"aggregate": fl.Mean(), "distribute": fl.LocalLayers(layers=("*",))}}
     found = {way: [fl.run(fl.recipe("functional-similarity").changed(seed=seed, **changes), tmp_path / f"{way} {seed}"
                           ).history.mean_client.iloc[-1] for seed in (3, 4, 5)] for way, changes in ways.items()}
     found["majority class"] = [majority_class(fl.recipe("functional-similarity").changed(seed=s)) for s in (3, 4, 5)]

@@ -15,16 +15,16 @@ from fedlab_widgets.contrib.prompts.frozen_models import Shipped, frozen_model
 from fedlab_widgets.contrib.prompts.vote_ledger import VoteLedger
 from fedlab_widgets.core.accounting.accountant import PoissonSampling
 from fedlab_widgets.core.random import seeds
-from fedlab_widgets.core.types import Memory
+from fedlab_widgets.core.types import PartState
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.runs.privacy.privacy_account import account
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 TWO_TEXTS = prompts.from_texts(["so good", "so poor"] * (toy.ROWS // 2), ["yes", "no"] * (toy.ROWS // 2))
-SMALL = fl.recipe("dp-opt").changed(task=TWO_TEXTS, partition=fl.IID(clients=30), schedule=fl.Lockstep(), rounds=3,
+SMALL = fl.recipe("dp-opt").changed(task=TWO_TEXTS, partition=fl.IID(clients=30), schedule=fl.Synchronous(), rounds=3,
                                     local=fl.TokenVote(examples=1))
 PAPER = VoteLedger(1.0, 1 / 1.8, 5e-7, 1e-5)
-FIRST = Memory(shared={"votes held": torch.zeros(())})
+FIRST = PartState(shared={"votes held": torch.zeros(())})
 
 
 def prompt_of(e):
@@ -109,9 +109,10 @@ def test_one_voter_tells_its_secret_unless_the_vote_is_private():
 
 @pytest.mark.parametrize(("changes", "said"), [
     ({"privatise.epsilon": 1}, "one vote, which costs 1.8"), ({"task": toy.table()}, "needs text"),
-    ({"schedule.sampler": fl.Fixed(m=3)}, "PoissonSampler"), ({"local.template": "Go on"}, "shows the writer no"),
-    ({"net.candidates": 3}, "use at least 4"), ({"server": "apply"}, "server to 'append_token'"),
-    ({"distribute": "keep_layers"}, "one global prompt"), ({"privatise": "row_noise"}, "counts of a synthetic table"),
+    ({"schedule.sampler": fl.UniformSampler(m=3)}, "PoissonSampler"),
+    ({"local.template": "Go on"}, "shows the writer no"),
+    ({"net.candidates": 3}, "use at least 4"), ({"server": "server_sgd"}, "server to 'append_token'"),
+    ({"distribute": "local_layers"}, "one global prompt"), ({"privatise": "row_noise"}, "counts of a synthetic table"),
     ({"task": fl.from_texts(["a", "b"] * 30, [0, 1] * 30)}, "cannot distinguish the label '0'")])
 def test_what_is_refused(changes, said):
     with pytest.raises(fl.BadInput, match=said):

@@ -16,7 +16,7 @@ from fedlab_widgets.contrib.rank_voting.super_mask import Masked, mask
 from fedlab_widgets.core.layout import Layout
 from fedlab_widgets.core.ranking import at_places, ballot, kept, places
 from fedlab_widgets.core.threads import one_thread
-from fedlab_widgets.core.types import Block, Kind, Space, never
+from fedlab_widgets.core.types import Block, Kind, UpdateLayout, never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
@@ -166,7 +166,7 @@ def test_what_clients_send_are_the_places_of_their_scores():
     assert not torch.equal(trained.end, start)
 
 
-@pytest.mark.parametrize("attack", [None, ReverseRanks(liars=0.2)], ids=["honest", "liars"])
+@pytest.mark.parametrize("attack", [None, ReverseRanks(malicious=0.2)], ids=["honest", "liars"])
 def test_scores_stay_the_same_numbers(attack):
     plan = plan_of(attack=attack)
     first = begin(plan).model
@@ -246,7 +246,7 @@ def test_views_of_a_round():
 def test_liars_reverse_their_own_vote():
     """The two liars' places 0, 1, 2 and 0, 2, 1 sum to 0, 3, 3; the vote turned round gives weight 0 the best place,
     and of the two that are equal the first comes first: 2, 0, 1. The second tensor, 0 1 and 0 1, becomes 1 0."""
-    space = Space((Block("update", 5, Kind.RANKS, ((3,), (2,))),))
+    space = UpdateLayout((Block("update", 5, Kind.RANKS, ((3,), (2,))),))
     rows = torch.cat([PLACES, torch.tensor([[0.0, 1.0], [0, 1], [1, 0]])], dim=1)
     bad = torch.tensor([True, True, False])
     told = ReverseRanks().lie(rows, bad, None, space)
@@ -258,14 +258,14 @@ def test_liars_reverse_their_own_vote():
 
 @pytest.mark.parametrize("changes, match", [
     ({"net": fl.SoftMask()}, "super_mask"),
-    ({"server": fl.Apply()}, "broadcast"),
-    ({"server": fl.Apply(), "distribute": fl.Broadcast()}, "server = ServerSGD accepts values"),
+    ({"server": fl.ServerSGD()}, "broadcast"),
+    ({"server": fl.ServerSGD(), "distribute": fl.Broadcast()}, "server = ServerSGD accepts values"),
     ({"encode": encode.TopK()}, "encode"),
-    ({"attack": fl.SignFlip()}, "attack = sign_flip accepts values"),
-    ({"aggregate": fl.Krum()}, "aggregate = krum accepts values"),
-    ({"local": fl.SGD()}, "server = scores_by_rank accepts ranks"),
-    ({"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected"),
-      "schedule": fl.Lockstep(sampler=fl.Poisson(q=0.5))}, "accepts values"),
+    ({"attack": fl.SignFlip()}, "attack = SignFlip accepts values"),
+    ({"aggregate": fl.Krum()}, "aggregate = Krum accepts values"),
+    ({"local": fl.SGD()}, "server = ScoresByRank accepts ranks"),
+    ({"privatise": fl.CentralDP(), "aggregate": fl.Mean(weights="uniform", denominator="expected"),
+      "schedule": fl.Synchronous(sampler=fl.PoissonSampler(q=0.5))}, "accepts values"),
 ], ids=lambda v: "-".join(v) if isinstance(v, dict) else "")
 @pytest.mark.filterwarnings("ignore:FRL was removed")
 def test_what_is_refused(changes, match):

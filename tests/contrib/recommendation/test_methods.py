@@ -111,7 +111,7 @@ def test_predict_points_to_recommend(runs):
 
 @pytest.mark.parametrize("hashing", ["none", "graph"])
 def test_a_round_is_a_gradient_step_on_the_centralised_loss(task, hashing):
-    plan = toy.plan_of(recipe("federated-mf", task, server=fl.Apply(), precision="float64",
+    plan = toy.plan_of(recipe("federated-mf", task, server=fl.ServerSGD(), precision="float64",
                               local=fl.ImplicitMF(lr=0.1, confidence=3, regularisation=2), **{"net.hashing": hashing}))
     state, liked = begin(plan), torch.tensor(items_of(task, "train")).double()
     table = plan.world.net.weight.detach().clone().requires_grad_()
@@ -131,7 +131,7 @@ def test_only_the_item_table_is_sent_or_stored(runs):
 
 
 def test_an_update_reveals_the_users_items_as_the_privacy_report_says(runs, task):
-    plan = toy.plan_of(recipe("federated-mf", task, server=fl.Apply(), schedule=fl.Lockstep(clients=(3,)),
+    plan = toy.plan_of(recipe("federated-mf", task, server=fl.ServerSGD(), schedule=fl.Synchronous(clients=(3,)),
                               precision="float64"))
     before, after = (state.model.view(40, 16) for state in (begin(plan), toy.run(plan, 1)[0]))
     step = after - before * (1 - plan.experiment.local.penalty(plan.world))   # all known to the server
@@ -144,7 +144,7 @@ def test_the_graph_is_reported_counted_once_and_refused_with_differential_privac
     entry = runs["graphhash"].privacy_report()["interaction graph"]
     assert (entry.seen_by, entry.covered, entry.bytes) == ("the server", "no", 4 * 280)
     assert fl.privacy_report(recipe("graphhash", task))["interaction graph"].bytes == 4 * 280
-    private = {"privatise": fl.Gaussian(noise_multiplier=1.0), "aggregate.denominator": "expected"}
+    private = {"privatise": fl.CentralDP(noise_multiplier=1.0), "aggregate.denominator": "expected"}
     with pytest.raises(fl.BadInput, match="interaction graph|all training interactions"):
         toy.plan_of(recipe("graphhash", task, **private))
     random = fl.privacy_report(recipe("graphhash", task, **private, **{"net.hashing": "random"}))
@@ -161,7 +161,7 @@ def test_frequent_items_get_rows_of_their_own_and_their_counts_are_not_free(task
     assert run.tensor("memory/local/shared/buckets").tolist() == from_training_alone.tolist()
     assert run.privacy_report()["interaction graph"].bytes == 4 * 280
     with pytest.raises(fl.BadInput, match="all training interactions"):
-        toy.plan_of(e.changed(privatise=fl.Gaussian(noise_multiplier=1.0), **{"aggregate.denominator": "expected"}))
+        toy.plan_of(e.changed(privatise=fl.CentralDP(noise_multiplier=1.0), **{"aggregate.denominator": "expected"}))
 
 
 def test_graph_buckets_are_the_communities_and_fit_any_table(runs, task):
@@ -208,7 +208,7 @@ def test_another_process_needs_the_table_or_its_copy(runs, clicks, tmp_path):
 
 def test_a_users_own_module_is_ranked_with_its_local_layers(task, tmp_path):
     net = nn.Sequential(nn.Embedding(40, 4), nn.Flatten(), nn.Linear(4, 40))
-    run = fl.run(fl.Experiment(task=task, net=net, distribute=fl.KeepLayers(layers=("0.*",)), rounds=1),
+    run = fl.run(fl.Experiment(task=task, net=net, distribute=fl.LocalLayers(layers=("0.*",)), rounds=1),
                  out=tmp_path / "run", progress=False)
     best = run.model(client="u05")(torch.tensor([[5]]))[0].topk(5).indices
     assert run.recommend("u05", exclude="none").item.tolist() == [task.pairs().items[i] for i in best]
@@ -221,7 +221,7 @@ def test_a_users_own_module_is_ranked_with_its_local_layers(task, tmp_path):
     ("federated-mf", {"partition": fl.IID(clients=4)}, "set partition to 'natural'"),
     ("federated-mf", {"personalise": "fine_tune"}, "remove personalise"),
     ("g-rank", {"distribute": fl.Broadcast()}, "set distribute to 'LocalLayers'"),
-    ("g-rank", {"privatise": fl.LocalNoise()}, "click logs|every training interaction"),
+    ("g-rank", {"privatise": fl.LocalDP()}, "click logs|every training interaction"),
     ("g-rank", {}, "at most 39 peers.*federated-mf")])
 def test_combinations_that_cannot_work_are_refused(task, name, changes, message, monkeypatch):
     monkeypatch.setattr(click_log_gossip, "MOST_PEERS", 40 if changes else 39)

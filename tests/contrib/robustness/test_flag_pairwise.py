@@ -8,7 +8,7 @@ import torch
 from torch.nn.functional import normalize
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
+from tests.small_recipes import small_recipe
 
 
 def explicit(updates, directions, weight, turns):
@@ -54,7 +54,7 @@ def test_the_json_of_experiments_without_it_is_unchanged():
 @pytest.mark.parametrize("seed", [11, 12, 13])
 def test_the_recipe_withstands_its_noisy_clients(seed, tmp_path):
     rules = {"flag": fl.Flag(), "pairwise": fl.Flag(pairwise=1), "median": fl.Median(), "mean": fl.Mean()}
-    found = {name: fl.run(former_recipe("flag").changed(seed=seed, aggregate=rule, **{"evaluate.every": 30}),
+    found = {name: fl.run(small_recipe("flag").changed(seed=seed, aggregate=rule, **{"evaluate.every": 30}),
                           out=tmp_path / name, progress=False).history.accuracy.iloc[-1]
              for name, rule in rules.items()}
     print(seed, *(f"{name} {accuracy:.1%}" for name, accuracy in found.items()))

@@ -20,7 +20,7 @@ from fedlab_widgets.contrib.rank_voting.rank_sgd import RankSGD
 from fedlab_widgets.contrib.rank_voting.reverse_ranks import ReverseRanks
 from fedlab_widgets.contrib.rank_voting.scores_by_rank import ScoresByRank
 from fedlab_widgets.contrib.rank_voting.super_mask import SuperMask
-from fedlab_widgets.core.types import Block, Cohort, Kind, Memory, Space
+from fedlab_widgets.core.types import Block, Cohort, Kind, PartState, UpdateLayout
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import models, prepare
 from fedlab_widgets.parts.aggregate import Reputation
@@ -45,7 +45,7 @@ def combine(part, world, space, round, ids, rows, memory):
     found, learnt = part.combine(world, total, weights, float(len(ids)), who, memory.of(who.ids))
     for name, of_clients in learnt.own.items():
         memory.own[name].scatter(who.ids, of_clients)
-    return found, Memory(memory.own, learnt.shared)
+    return found, PartState(memory.own, learnt.shared)
 
 
 @pytest.fixture
@@ -60,7 +60,7 @@ def of(memory, name, ids):
 # --- by hand --------------------------------------------------------------------------------------------------------
 
 def test_two_rounds_by_hand(world):
-    part, space = Reputation(alpha=0.5, patience=0, clip=5.0, reward=True), Space((Block("update", 2),))
+    part, space = Reputation(alpha=0.5, patience=0, clip=5.0, reward=True), UpdateLayout((Block("update", 2),))
     memory = part.init(world, space)
     found, memory = combine(part, world, space, 1, [0, 1, 2], [[3, 4], [0, 10], [0, -1]], memory)
     assert found.value.tolist() == pytest.approx([1, 8 / 3])
@@ -76,7 +76,7 @@ def test_two_rounds_by_hand(world):
 
 
 def test_nobody_goes_before_patience_ends(world):
-    part, space = Reputation(alpha=0.5, patience=1, clip=5.0), Space((Block("update", 2),))
+    part, space = Reputation(alpha=0.5, patience=1, clip=5.0), UpdateLayout((Block("update", 2),))
     memory = part.init(world, space)
     for round, out in ((1, [0, 0, 0]), (2, [0, 0, 1])):
         found, memory = combine(part, world, space, round, [0, 1, 2], [[3, 4], [0, 10], [0, -1]], memory)
@@ -84,7 +84,7 @@ def test_nobody_goes_before_patience_ends(world):
 
 
 def test_sizes_weigh_the_first_round_only(world):
-    part, space = Reputation(alpha=0.5, clip=None), Space((Block("update", 1),))
+    part, space = Reputation(alpha=0.5, clip=None), UpdateLayout((Block("update", 1),))
     who = replace(cohort(1, [0, 1]), sizes=torch.tensor([3, 1]))
     rows, weights = [torch.tensor([[1.0], [5.0]], dtype=torch.float64)], part.weigh(who.sizes)
     found, learnt = part.combine(world, rows, weights, 4.0, who, part.init(world, space).of(who.ids))
@@ -93,7 +93,7 @@ def test_sizes_weigh_the_first_round_only(world):
 
 
 def test_rows_of_zeros_from_all_leave_all_alike(world):
-    part, space = Reputation(patience=0, reward=True), Space((Block("update", 2),))
+    part, space = Reputation(patience=0, reward=True), UpdateLayout((Block("update", 2),))
     found, memory = combine(part, world, space, 1, [0, 1], [[0, 0], [0, 0]], part.init(world, space))
     assert of(memory, "reputation", [0, 1]) == [0.5, 0.5] and of(memory, "excluded", [0, 1]) == [0, 0]
     assert bool(torch.isfinite(found.rows).all())
@@ -104,7 +104,7 @@ def test_ranks_agree_by_the_correlation_of_places(world):
     (1/3, -1/3, 0): correlations sqrt(3)/2 less none: (1/3)/(sqrt(2) sqrt(2)/3) = 1/2, (2/3)/(2/3) = 1, and below 0. A
     second tensor of one column says nothing."""
     part = Reputation(alpha=0.5, clip=0.1)   # which ranks do not heed
-    space = Space((Block("update", 4, Kind.RANKS, ((3,), (1,))),))
+    space = UpdateLayout((Block("update", 4, Kind.RANKS, ((3,), (1,))),))
     ballots = [[2, 1, 0, 0], [2, 0, 1, 0], [0, 1, 2, 0]]
     found, memory = combine(part, world, space, 1, [0, 1, 2], ballots, part.init(world, space))
     assert found.tolist() == pytest.approx([4 / 3, 2 / 3, 1, 0])
@@ -118,7 +118,7 @@ def test_a_round_of_the_engine_by_hand(line):
     state, said = toy.run(plan, 1)
     assert state.own.gather(torch.arange(2))[:, 0].tolist() == pytest.approx([0.175, 0.325])
     assert said[-1]["bytes_down"] == 2 * 8 and said[-1]["bytes_up"] == 2 * 8
-    plan = line(**REWARD, attack=fl.FreeRider(liars=(1,)),
+    plan = line(**REWARD, attack=fl.FreeRider(malicious=(1,)),
                 aggregate=Reputation(then=fl.Mean(weights="uniform"), reward=True, patience=0))
     state, said = toy.run(plan, 1)
     assert state.own.gather(torch.arange(2))[:, 0].tolist() == pytest.approx([0.05 + 0.025, 0])
@@ -133,7 +133,7 @@ SMALL = {"task": fl.Digits(), "partition": fl.IID(clients=5), "rounds": 5, "seed
 
 
 def after(rounds, **fields):
-    plan = toy.Case(fl.Apply()).plan(**SMALL | fields)
+    plan = toy.Case(fl.ServerSGD()).plan(**SMALL | fields)
     return plan, *toy.run(plan, rounds)
 
 
@@ -145,7 +145,7 @@ def table(state, name, clients=5):
 @pytest.mark.parametrize("attack", [fl.SignFlip, fl.FreeRider])
 def test_the_liar_goes_and_nobody_else_whichever_its_id(attack, liar):
     """The released code hands rows and rewards to different clients where adversaries come first."""
-    plan, state, said = after(5, **REWARD, attack=attack(liars=(liar,)),
+    plan, state, said = after(5, **REWARD, attack=attack(malicious=(liar,)),
                               aggregate=Reputation(alpha=0.5, patience=2, clip=0.5, reward=True))
     assert table(state, "excluded").nonzero().flatten().tolist() == [liar]
     cohorts = [e["cohort"] for e in said if e["event"] == "RoundEnded"]
@@ -170,7 +170,7 @@ def test_downloads_follow_the_formula():
 
 
 def test_one_model_for_all_behind_a_trimmed_mean():
-    _, state, said = after(4, attack=fl.SignFlip(liars=(2,)), aggregate=Reputation(
+    _, state, said = after(4, attack=fl.SignFlip(malicious=(2,)), aggregate=Reputation(
         then=fl.TrimmedMean(f=1), alpha=0.5, patience=2, clip=None))
     assert table(state, "excluded").tolist() == [0, 0, 1, 0, 0] and state.own is None
     assert [e["bytes_down"] for e in said if e["event"] == "RoundEnded"] == [5 * 2600] * 3 + [4 * 2600]   # 650 weights
@@ -178,7 +178,7 @@ def test_one_model_for_all_behind_a_trimmed_mean():
 
 def test_votes_by_rank_shut_out_who_turns_them_round():
     _, state, _ = after(4, net=SuperMask(of=fl.MLP(hidden=(16,))), local=RankSGD(epochs=1), server=ScoresByRank(),
-                        attack=ReverseRanks(liars=(1,)), aggregate=Reputation(alpha=0.5, patience=2))
+                        attack=ReverseRanks(malicious=(1,)), aggregate=Reputation(alpha=0.5, patience=2))
     assert table(state, "excluded").tolist() == [0, 1, 0, 0, 0]
     assert table(state, "reputation")[[0, 2, 3, 4]].min() > 0.2
 
@@ -205,7 +205,7 @@ def test_the_recipe_rewards_by_contribution_and_shuts_out_the_free_rider():
         return torch.stack([(y == world.data.test_y).double().mean() for y in out]), said
 
     e = fl.recipe("rffl")
-    alone, _ = accuracies(e.changed(distribute=fl.KeepLayers(), aggregate=fl.Mean(), attack=None))
+    alone, _ = accuracies(e.changed(distribute=fl.LocalLayers(), aggregate=fl.Mean(), attack=None))
     rewarded, said = accuracies(e)
     cohorts = [e["cohort"] for e in said if e["event"] == "RoundEnded"]
     assert cohorts[:11] == [[0, 1, 2, 3, 4, 5]] * 11 and cohorts[11:] == [[0, 1, 2, 3, 4]] * 29
@@ -218,21 +218,21 @@ def test_the_recipe_rewards_by_contribution_and_shuts_out_the_free_rider():
 @pytest.mark.parametrize("fields, said", [
     ({"aggregate": Reputation(reward=True)}, "set distribute to 'own_models', or aggregate.reward to false"),
     ({"aggregate": Reputation(reward=True), "distribute": OwnModels(begin="independent")}, "begin to 'common'"),
-    ({"aggregate": Reputation(), "distribute": OwnModels()}, "own_models gives each client its own model"),
+    ({"aggregate": Reputation(), "distribute": OwnModels()}, "OwnModels gives each client its own model"),
     ({"aggregate": Reputation(then=Reputation())}, "choose another aggregator for then"),
     ({"aggregate": Reputation(then=fl.NormClipping(then=Reputation()))}, "choose another aggregator for then"),
     ({"aggregate": fl.Bucketing(then=Reputation())}, "must know which client sent each update"),
-    ({"aggregate": Reputation(), "schedule": fl.Lockstep(sampler=fl.Fixed(m=2))}, "AllClients"),
-    ({"aggregate": Reputation(), "schedule": fl.Lockstep(dropout=0.1)}, "no dropout"),
-    ({"aggregate": Reputation(), "privatise": fl.Gaussian()}, "no known bound"),
+    ({"aggregate": Reputation(), "schedule": fl.Synchronous(sampler=fl.UniformSampler(m=2))}, "AllClients"),
+    ({"aggregate": Reputation(), "schedule": fl.Synchronous(dropout=0.1)}, "no dropout"),
+    ({"aggregate": Reputation(), "privatise": fl.CentralDP()}, "no known bound"),
     ({"aggregate": Reputation(reward=True), "distribute": OwnModels(), "net": SuperMask(), "local": RankSGD(),
       "server": ScoresByRank()}, "which cannot be added"),
     ({"aggregate": Reputation(then=fl.Krum()), "net": SuperMask(), "local": RankSGD(), "server": ScoresByRank()},
-     "krum accepts values"),
+     "Krum accepts values"),
 ], ids=lambda v: v[:30] if isinstance(v, str) else "")
 def test_what_does_not_fit_is_refused(fields, said):
     with pytest.raises(fl.BadInput, match=said):
-        toy.Case(fl.Apply()).plan(**SMALL | fields)
+        toy.Case(fl.ServerSGD()).plan(**SMALL | fields)
 
 
 def test_fields_out_of_range_are_refused():

@@ -8,7 +8,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.random import seeds
-from fedlab_widgets.core.types import Block, Memory, Space, State, never
+from fedlab_widgets.core.types import Block, PartState, RunState, UpdateLayout, never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.client_side import train_chunk
 from fedlab_widgets.engine.communication import wire
@@ -19,8 +19,8 @@ from fedlab_widgets.engine.server_side import combine
 from fedlab_widgets.parts.distribute import Relayed
 from fedlab_widgets.parts.encode import LogByte
 from fedlab_widgets.parts.local import ForwardGradients
-from fedlab_widgets.parts.schedule import ComeAndGo, Lockstep
-from fedlab_widgets.parts.server import Momentum
+from fedlab_widgets.parts.schedule import ComeAndGo, Synchronous
+from fedlab_widgets.parts.server import ServerMomentum
 
 
 def plan_of(e, **changes):
@@ -42,26 +42,26 @@ def after_rounds(plan, rounds):
 def test_a_byte_by_hand():
     """ln 1 = 0 is 8 x 4 = 32 and exact. ln 2 = 0.693 is 37.5 + 0.04, so 38, e^0.75 = 2.117; minus sets the highest bit:
     166. Zero and 0.001 (-23.3) are 0, e^-4 = 0.0183; a billion is 127, e^11.875 = 143,630."""
-    where, codec = Space((Block("update", 5),)), LogByte()
+    where, codec = UpdateLayout((Block("update", 5),)), LogByte()
     rows = torch.tensor([[1.0, -2.0, 0.0, -0.001, 1e9]])
-    arrays, _ = codec.encode(rows, where, torch.zeros(1, dtype=torch.int64), Memory())
+    arrays, _ = codec.encode(rows, where, torch.zeros(1, dtype=torch.int64), PartState())
     assert arrays["codes"].tolist() == [[32, 166, 0, 128, 127]]
     arrived = codec.decode(arrays, where)
     assert torch.allclose(arrived, torch.tensor([[1, -2.11700, 0.0183156, -0.0183156, 143_630]]), rtol=1e-5)
     payload = codec.payload(arrays, where, torch.float32)
     assert codec.pack(payload, 0) == bytes([32, 166, 0, 128, 127]) and payload.bytes.tolist() == [5]
     with pytest.raises(FloatingPointError):
-        codec.encode(rows / 0, where, torch.zeros(1, dtype=torch.int64), Memory())
+        codec.encode(rows / 0, where, torch.zeros(1, dtype=torch.int64), PartState())
 
 
 def test_a_byte_is_right_within_a_sixteenth_of_a_logarithm():
     """Half a step of 1/8: e^(1/16) = 1.0645 to one side, e^(-1/16) = 0.9394 to the other; both are nearly reached."""
     x = torch.logspace(-1.7, 5.1, 4000, dtype=torch.float64)[None]
-    where, codec = Space((Block("update", 4000),)), LogByte()
-    ratio = codec.decode(codec.encode(x, where, None, Memory())[0], where) / x
+    where, codec = UpdateLayout((Block("update", 4000),)), LogByte()
+    ratio = codec.decode(codec.encode(x, where, None, PartState())[0], where) / x
     assert 0.9394 < float(ratio.min()) < 0.9396 and 1.0643 < float(ratio.max()) < 1.0645
     small = LogByte(low=-17.8)
-    ratio = small.decode(small.encode(x * 1e-6, where, None, Memory())[0], where) / (x * 1e-6)
+    ratio = small.decode(small.encode(x * 1e-6, where, None, PartState())[0], where) / (x * 1e-6)
     assert float((ratio.log().abs()).max()) < 1 / 16 + 1e-9
 
 
@@ -91,7 +91,7 @@ def test_no_two_slopes_share_a_direction():
     local, world = plan.experiment.local, plan.world
     seen = []
     for round in (1, 2):
-        cohort = plan.experiment.schedule.next(world, State(begin(plan).model, round=round - 1))[0]
+        cohort = plan.experiment.schedule.next(world, RunState(begin(plan).model, round=round - 1))[0]
         seen += [local._direction(world, cohort, s) for s in range(4)]
     z = torch.cat([world.sent.take(d) for d in seen])   # 2 rounds x 4 samples x 4 machines of 4810 numbers
     assert len(z) == 32
@@ -106,7 +106,7 @@ def test_machines_come_and_go():
     sampler = ComeAndGo(period=6, join=3, leave=4)
     there = [sampler.draw(5, round, None).tolist() for round in range(1, 8)]
     assert there == [[0, 1, 2, 3]] * 2 + [[0, 1, 2, 3, 4]] * 2 + [[1, 2, 3, 4]] * 2 + [[0, 1, 2, 3]]
-    assert sampler.rate(5) == pytest.approx(26 / 30)
+    assert sampler.participation(5).rate == pytest.approx(26 / 30)
     assert [sampler.draw(1, t, None).tolist() for t in (1, 6)] == [[0], [0]]
 
 
@@ -115,7 +115,7 @@ def test_machines_come_and_go():
 def absent(**more):
     """Three machines with messages of 4 bytes; number 0 is there in rounds 1 and 4."""
     return dict(partition=fl.IID(clients=3),
-                schedule=Lockstep(sampler=ComeAndGo(period=3, late=0, early=0.34, leave=1)), **more)
+                schedule=Synchronous(sampler=ComeAndGo(period=3, late=0, early=0.34, leave=1)), **more)
 
 
 @pytest.mark.slow
@@ -138,7 +138,7 @@ def test_catching_up_by_hand():
 def test_the_model_is_sent_where_it_is_shorter_or_was_never_known():
     """A model takes 4 x 4810 = 19,240 bytes. Whole updates are as long: of two missed messages one model is the
     shorter, one missed message is as long. Who does not know the first model is sent one, then hears messages."""
-    plan = plan_of(fl.recipe("one-byte"), **absent(local=fl.SGD(lr=0.1, steps=1, batch=8), encode="update"))
+    plan = plan_of(fl.recipe("one-byte"), **absent(local=fl.SGD(lr=0.1, steps=1, batch=8), encode="uncompressed"))
     assert [down for _, _, down, _ in after_rounds(plan, 4)] == [n * 19_240 for n in (0, 2, 2, 3)]
     plan = plan_of(fl.recipe("one-byte"), **absent(distribute=Relayed(known=False)))
     assert [down for _, _, down, _ in after_rounds(plan, 3)] == [3 * 19_240, 16, 8]
@@ -149,7 +149,7 @@ def test_what_messages_cannot_tell_is_refused():
     with pytest.raises(fl.BadInput, match="weighs clients by their number of samples.*'uniform'"):
         e.changed(aggregate=fl.Mean())
     with pytest.raises(fl.BadInput, match="adds noise at the server"):
-        e.changed(privatise=fl.Gaussian(), schedule="lockstep",
+        e.changed(privatise=fl.CentralDP(), schedule="synchronous",
                   aggregate=fl.Mean(weights="uniform", denominator="expected"))
 
 
@@ -177,11 +177,11 @@ class Replica:
         value = e.local.settle(world, self.plan.meant.split(combined.value), self.state.memory["local"], 1.0)
         model, server = e.server.step(world, self.state, value, self.state.memory["server"])
         memory = self.state.memory | {"server": server, "schedule": clock}
-        self.state = State(model, None, memory, cohort.round, cohort.time)
+        self.state = RunState(model, None, memory, cohort.round, cohort.time)
 
 
-CHANGES = {"one byte": ("one-byte", {"schedule": Lockstep(sampler=ComeAndGo(period=6, join=3, leave=4))}),
-           "one byte, server momentum": ("one-byte", {"server": Momentum()}),
+CHANGES = {"one byte": ("one-byte", {"schedule": Synchronous(sampler=ComeAndGo(period=6, join=3, leave=4))}),
+           "one byte, server momentum": ("one-byte", {"server": ServerMomentum()}),
            "projections": ("ferret", {"encode.count": 32}),
            "projections, float64": ("ferret", {"encode.count": 32, "precision": "float64"})}
 
@@ -212,7 +212,7 @@ def test_replicas_end_at_the_same_bits(name):
 def test_a_byte_is_as_good_as_four(tmp_path):
     """30 rounds of 4 slopes from 4 machines: 480 bytes, or 1920; losses are within 2 %, and lower than at the start."""
     e = fl.recipe("one-byte").changed(rounds=30, **{"evaluate.every": 30})
-    runs = [fl.run(e.changed(encode=codec), tmp_path / codec, progress=False) for codec in ("log_byte", "update")]
+    runs = [fl.run(e.changed(encode=codec), tmp_path / codec, progress=False) for codec in ("log_byte", "uncompressed")]
     assert [int(run.history["bytes_up"].sum()) for run in runs] == [480, 1920]
     byte, plain = (run.history["loss"].iloc[-1] for run in runs)
     assert abs(byte / plain - 1) < 0.02

@@ -9,20 +9,21 @@ import fedlab_widgets as fl
 from fedlab_widgets.contrib.seeded_updates import seeded_projection
 from fedlab_widgets.contrib.seeded_updates.seeded_projection import variance
 from fedlab_widgets.core.random import seeds
-from fedlab_widgets.core.types import Block, Memory, Space
+from fedlab_widgets.core.types import Block, PartState, UpdateLayout
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.parts.encode import SeededProjection
+from fedlab_widgets.parts.encode.base import encoded_bytes
 
 KEYS = seeds.keys(1, "encode", 1, torch.arange(200))
 
 
 def space(*sizes):
-    return Space((Block("update", sum(sizes), shapes=tuple((n,) for n in sizes)),))
+    return UpdateLayout((Block("update", sum(sizes), shapes=tuple((n,) for n in sizes)),))
 
 
 def through(codec, rows, where, keys=KEYS):
-    arrays, _ = codec.encode(rows, where, keys[:len(rows)], Memory())
+    arrays, _ = codec.encode(rows, where, keys[:len(rows)], PartState())
     return arrays, codec.decode(arrays, where)
 
 
@@ -113,10 +114,10 @@ def test_bytes_do_not_depend_on_the_net():
     for hidden, whole in ((64, 19_240), (256, 76_840)):
         plan = prepare(e.changed(**{"net.of.hidden": (hidden,)}),
                        world_of(e.changed(**{"net.of.hidden": (hidden,)}), torch.device("cpu")))
-        assert e.encode.price(plan.space, torch.float32) == 4 * 256 + 8 + 4 * 4 == 1048
-        assert fl.Update().price(plan.space, torch.float32) == whole
+        assert encoded_bytes(e.encode, plan.space, torch.float32) == 4 * 256 + 8 + 4 * 4 == 1048
+        assert encoded_bytes(fl.Uncompressed(), plan.space, torch.float32) == whole
     codec, rows, where = e.encode, torch.ones(2, 60), space(40, 10, 6, 4)
-    payload = codec.payload(codec.encode(rows, where, KEYS[:2], Memory())[0], where, rows.dtype)
+    payload = codec.payload(codec.encode(rows, where, KEYS[:2], PartState())[0], where, rows.dtype)
     packed = [codec.pack(payload, i) for i in (0, 1)]
     assert [len(p) for p in packed] == payload.bytes.tolist() == [1048, 1048]
     back = codec.unpack(packed, where, rows.dtype)
@@ -135,7 +136,7 @@ def test_what_it_says_before_a_run():
 def test_it_learns_as_fedavg_does_for_an_eighteenth_of_the_bytes(tmp_path):
     e = fl.recipe("ferret").changed(rounds=6, **{"evaluate.every": 6, "evaluate.readings": (fl.Accuracy(),)})
     mine = fl.run(e, tmp_path / "ferret", progress=False)
-    plain = fl.run(e.changed(encode="update"), tmp_path / "plain", progress=False)
+    plain = fl.run(e.changed(encode="uncompressed"), tmp_path / "plain", progress=False)
     assert mine.history["bytes_up"].sum() == 6 * 5 * 1048
     assert plain.history["bytes_up"].sum() == 6 * 5 * 19_240
     assert mine.history["accuracy"].iloc[-1] > plain.history["accuracy"].iloc[-1] - 0.05

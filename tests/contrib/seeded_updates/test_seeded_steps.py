@@ -12,11 +12,12 @@ from fedlab_widgets.contrib.seeded_updates import random_directions
 from fedlab_widgets.contrib.seeded_updates.random_directions import Pool, normals, two_point
 from fedlab_widgets.contrib.seeded_updates.seeded_steps import chances, draw_directions, updated_history
 from fedlab_widgets.core.threads import one_thread
-from fedlab_widgets.core.types import Block, Cohort, Memory, Space, never
+from fedlab_widgets.core.types import Block, Cohort, PartState, UpdateLayout, never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.encode import Nonzero
+from fedlab_widgets.parts.encode.base import encoded_bytes
 from fedlab_widgets.parts.local import SeededSteps
 
 pytestmark = pytest.mark.slow
@@ -134,7 +135,7 @@ def test_steps_that_cannot_be_trusted_are_not_taken(line, far, skip):
 
 def test_chances_by_hand():
     """Mean slopes 2, 0, 1 stretch to 1, 0, 1/2: e, 1 and e^(1/2) are 2.71828, 1 and 1.64872 of 5.36700."""
-    known = Memory(shared={"total": torch.zeros(3), "chances": torch.full((3,), 1 / 3),
+    known = PartState(shared={"total": torch.zeros(3), "chances": torch.full((3,), 1 / 3),
                            "server sizes": torch.zeros(3), "server visits": torch.zeros(3)})
     # Both of two clients walked along direction 0 with slopes of 3 in the mean, one along direction 2 with 2:
     # (3 + 3 + 0) / 3 = 2 and (2 + 0) / 2 = 1, each with the 0 that a history begins with.
@@ -158,10 +159,11 @@ def test_directions_are_drawn_by_their_chances_whoever_is_beside():
 def test_nonzero_by_hand():
     """Of 6 numbers of 4 bytes: 1 pair takes 8, 2 take 16, 3 would take 24, as do all."""
     rows = torch.tensor([[0, 5, 0, 0, 0, 0], [1, 0, 0, 0, 0, -2], [1, 0, 3, 0, 0, -2], [0, 0, 0, 0, 0, 0.0]])
-    space, codec = Space((Block("update", 6),)), Nonzero()
-    payload = codec.payload(codec.encode(rows, space, None, Memory())[0], space, rows.dtype)
+    space, codec = UpdateLayout((Block("update", 6),)), Nonzero()
+    payload = codec.payload(codec.encode(rows, space, None, PartState())[0], space, rows.dtype)
     packed = [codec.pack(payload, i) for i in range(4)]
-    assert payload.bytes.tolist() == [len(p) for p in packed] == [8, 16, 24, 0] and codec.price(space, rows.dtype) == 24
+    assert payload.bytes.tolist() == [len(p) for p in packed] == [8, 16, 24, 0] and encoded_bytes(codec, space,
+                                                                                                  rows.dtype) == 24
     assert packed[0] == (1).to_bytes(4, "little") + b"\x00\x00\xa0\x40"   # place 1, then 5.0
     assert torch.equal(codec.decode(codec.unpack(packed, space, rows.dtype).tensors, space), rows)
     for wrong in (packed[0][:5], (6).to_bytes(4, "little") + packed[0][4:], b"\0" * 32):
@@ -238,8 +240,8 @@ def test_the_numbers_rebuild_the_model_and_it_learns():
 @pytest.mark.release
 def test_trimming_numbers_keeps_a_liar_out():
     """All 20 clients walk along each of 16 directions about 6 times; a tenth lie. What is trimmed is 16 numbers."""
-    few = {"local.directions": 16, "schedule": fl.Lockstep(), "partition": fl.IID(clients=20)}
-    liars = fl.SignFlip(liars=(0, 1), scale=50.0)
+    few = {"local.directions": 16, "schedule": fl.Synchronous(), "partition": fl.IID(clients=20)}
+    liars = fl.SignFlip(malicious=(0, 1), scale=50.0)
     honest, lied, kept = (bytes_of(**few, **more)[1].memory["local"].shared["total"] for more in (
         {}, {"attack": liars}, {"attack": liars, "aggregate": fl.TrimmedMean(f=2)}))
     assert (kept - honest).norm() < 0.5 * honest.norm() < 0.5 * (lied - honest).norm()
@@ -247,10 +249,10 @@ def test_trimming_numbers_keeps_a_liar_out():
 
 def test_parts_that_do_not_go_together_say_so():
     for changes, said in (({"local": fl.SGD()}, "set local to 'seeded_steps'"),
-                          ({"server": fl.Momentum()}, "server = ServerMomentum transforms them"),
+                          ({"server": fl.ServerMomentum()}, "server = ServerMomentum transforms them"),
                           ({"server.lr": 0.5}, "lr = 1"),
-                          ({"distribute": fl.OwnModels(), "aggregate": fl.Gossip(), "schedule": fl.Lockstep()},
-                           "aggregate = gossip mixes whole models")):
+                          ({"distribute": fl.OwnModels(), "aggregate": fl.Gossip(), "schedule": fl.Synchronous()},
+                           "aggregate = Gossip mixes whole models")):
         with pytest.raises(fl.BadInput, match=said):
             plan_of(**changes)
     notes = " ".join(plan_of(net=fl.MLP(), aggregate=fl.Median(), distribute=fl.Broadcast()).notes)

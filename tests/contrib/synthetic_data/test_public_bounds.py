@@ -12,7 +12,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
 from fedlab_widgets.contrib.synthetic_data.schema import ADULT
-from fedlab_widgets.core.types import Memory
+from fedlab_widgets.core.types import PartState
 from fedlab_widgets.engine.build_world import rows_of
 
 BOUNDS = {"income": (0, 1, 20_000, 50_000, 200_000), "children": (0, 5), "rate": (0, 1), "insured": (0, 1),
@@ -116,7 +116,7 @@ def test_the_adaptive_mode_measures_the_worst_marginal_first():
 def test_selection_and_measurement_each_cost_half_of_a_rounds_budget():
     part, z, world = fl.RowNoise(select=1, noise_multiplier=3.0), 3.0, plan_of(experiment(people())).world
     ledger, each = part.ledger(None, 2, 1), 50
-    memory = Memory(shared={"marginal": torch.arange(2).repeat_interleave(each), "measured": torch.zeros(2).long()})
+    memory = PartState(shared={"marginal": torch.arange(2).repeat_interleave(each), "measured": torch.zeros(2).long()})
     errors = torch.zeros(2 * each).index_fill(0, torch.tensor(0), 5.0)
     released = torch.stack([part.noise(errors, ledger, 1.0, world.keys("test", i, 0), memory)[0] for i in range(1500)])
     first = released[:, 0] != 0

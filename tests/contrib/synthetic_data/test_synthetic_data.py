@@ -138,7 +138,7 @@ def test_rows_can_be_taken_out_and_learnt_from(task, tmp_path):
     assert rich["Oslo"] > rich["Rome"] + 0.3, "as in the real rows"
     assert fl.from_frame(frame, outcome="outcome").shape == (200, 4)
     assert made.history.count_error.iloc[-1] < 0.01
-    with pytest.raises(fl.BadInput, match="net = logistic, which is not a synthetic table"):
+    with pytest.raises(fl.BadInput, match="net = Logistic, which is not a synthetic table"):
         fl.run(fl.Experiment(task=task, net="logistic", rounds=1), out=tmp_path / "other", progress=False).synthetic()
 
 
@@ -156,11 +156,11 @@ def test_adult_comes_back_with_its_names():
 @pytest.mark.parametrize("changes, said", [
     ({"privatise.epsilon": 0.035}, r"supports (\d) marginals of 1,280 samples, but 3 are.* set net.marginals to \1"),
     ({"partition": fl.Dirichlet(clients=400, alpha=0.05, min_rows=0)}, "leaves client .* without samples"),
-    ({"schedule": fl.Lockstep(dropout=0.1)}, "needs every silo in the first round"),
-    ({"local": "sgd"}, "local = sgd sends none; set local to 'marginal_counts'"),
-    ({"server": "apply"}, "server = ServerSGD does not search for synthetic data; set server to 'genetic_search'"),
-    ({"net": fl.MLP()}, "net = mlp is not one"),
-    ({"privatise": "gaussian"}, "privatise = CentralDP accepts values, but local = marginal_counts sends counts"),
+    ({"schedule": fl.Synchronous(dropout=0.1)}, "needs every silo in the first round"),
+    ({"local": "sgd"}, "local = SGD sends none; set local to 'marginal_counts'"),
+    ({"server": "server_sgd"}, "server = ServerSGD does not search for synthetic data; set server to 'genetic_search'"),
+    ({"net": fl.MLP()}, "net = MLP is not one"),
+    ({"privatise": "central_dp"}, "privatise = CentralDP accepts values, but local = MarginalCounts sends counts"),
 ])
 def test_what_does_not_fit_is_refused_with_the_way_out(task, changes, said):
     with pytest.raises(fl.BadInput, match=said):

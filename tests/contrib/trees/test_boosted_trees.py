@@ -53,8 +53,6 @@ def binned(run):
 
 def derivatives(kind, margin):
     y = TARGETS[kind][:, None]
-    if kind == "regression":
-        return 2 * (margin - y), np.full_like(margin, 2)
     p, y = (expit(margin), y) if kind == "binary" else (softmax(margin, axis=1), y == np.arange(3))
     return p - y, p * (1 - p)
 
@@ -81,17 +79,16 @@ def cohorts(run):
     return [event.cohort for event in run.events if isinstance(event, RoundEnded)]
 
 
-@each_kind
+@pytest.mark.parametrize("kind", [kind for kind in TARGETS if kind != "regression"])   # which starts at a constant
 def test_equals_a_plain_implementation_with_sampled_clients(go, kind):
-    # The third tree is incomplete. The reference starts from zero, as a regression did in version 0.6.
-    binning = "legacy" if kind == "regression" else "grid"
-    run = go(kind, rounds=8, **{"schedule.sampler": fl.Fixed(m=3), "net.binning": binning})
+    # The third tree is incomplete.
+    run = go(kind, rounds=8, **{"schedule.sampler": fl.UniformSampler(m=3), "net.binning": "grid"})
     seen = [np.isin(np.arange(700), np.concatenate([SHARDS[i] for i in ids])) for ids in cohorts(run)]
     expected = np.zeros_like(margins(run))
     for first in (0, 3, 6):
         expected += np.stack([grow(binned(run), g, h, np.ones(700, bool), seen[first:first + 3])
                               for g, h in zip(*(d.T for d in derivatives(kind, expected)), strict=True)], axis=1)
-    np.testing.assert_allclose(margins(run), expected, atol=1e-6)   # targets are stored in float32
+    np.testing.assert_allclose(margins(run), expected, atol=1e-6)
     assert run.history.trees.iloc[-1] == 3 * expected.shape[1]
 
 
@@ -108,7 +105,7 @@ def test_equals_scikit_learn_on_the_same_bins(go, kind):
 
 
 def test_a_returning_client_downloads_what_it_missed(go):
-    run = go("three classes", **{"schedule.sampler": fl.Fixed(m=2)})
+    run = go("three classes", **{"schedule.sampler": fl.UniformSampler(m=2)})
     new = [2, 4, 8 + 8] * 3   # values that each round adds to a tree: two per node, and at last the leaves
     known, down = [0] * 4, []
     for done, ids in enumerate(cohorts(run)):
@@ -134,16 +131,16 @@ def test_bins_are_fixed_or_from_declared_public_samples(go):
 def test_the_histograms_are_clipped_and_noised(go):
     go = partial(go, rounds=6, **LEARNT)
     clean = go()
-    clipped = go(privatise=fl.Gaussian(clip=10, noise_multiplier=0), aggregate=CENTRAL)
+    clipped = go(privatise=fl.CentralDP(clip=10, noise_multiplier=0), aggregate=CENTRAL)
     np.testing.assert_allclose(margins(clipped), margins(clean), atol=1e-9)
     # About half of the noisy hessian sums are negative.
-    noisy = go(privatise=fl.Gaussian(epsilon=1, secret_noise=False), aggregate=CENTRAL,
-               **{"schedule.sampler": fl.Poisson(q=0.4)})
+    noisy = go(privatise=fl.CentralDP(epsilon=1, secret_noise=False), aggregate=CENTRAL,
+               **{"schedule.sampler": fl.PoissonSampler(q=0.4)})
     assert noisy.status == "finished" and 0.1 < abs(margins(noisy) - margins(clean)).max() < np.inf
 
 
 def test_extends_bit_for_bit_within_its_room_and_exports(go, tmp_path):
-    sampled = {"schedule.sampler": fl.Fixed(m=2)} | LEARNT
+    sampled = {"schedule.sampler": fl.UniformSampler(m=2)} | LEARNT
     whole, half = go(**sampled), go(rounds=2, **sampled)   # while the bins still move
     extended = fl.open_run(half.path).resume(rounds=9, progress=False)
     np.testing.assert_array_equal(margins(extended), margins(whole))
@@ -165,15 +162,16 @@ def test_other_precisions(go, precision):
 @pytest.mark.release
 @pytest.mark.parametrize("bins", [{"net.public_samples": 50}, LEARNT], ids=["public", "learnt"])
 def test_on_a_gpu(go, bins):
-    changes = {**bins, "partition": fl.IID(clients=3), "schedule.sampler": fl.Fixed(m=2)}
+    changes = {**bins, "partition": fl.IID(clients=3), "schedule.sampler": fl.UniformSampler(m=2)}
     with Card():
         run = go("three classes", device="cuda", **changes)
     np.testing.assert_allclose(margins(run), margins(go("three classes", **changes)), atol=1e-9)
 
 
 @pytest.mark.parametrize("changes", [
-    {"net": "mlp"}, {"net": "centres"}, {"local": "sgd"}, {"local": "k_means"}, {"server": "momentum"}, {"rounds": 13},
-    {"fairness": "reweigh"}, {"schedule": "buffer"}, {"distribute": "own_models"}, {"local.batch": 8}],
+    {"net": "mlp"}, {"net": "centres"}, {"local": "sgd"}, {"local": "k_means"}, {"server": "server_momentum"},
+    {"rounds": 13},
+    {"fairness": "reweigh"}, {"schedule": "buffered_async"}, {"distribute": "own_models"}, {"local.batch": 8}],
     ids=lambda changes: "-".join(changes))
 def test_what_cannot_work_is_refused_before_the_run(changes):
     [path] = changes

@@ -130,11 +130,11 @@ def test_clients_out_of_step_go_by_the_sums_that_they_were_last_sent():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("changes, words", [
-    ({"net": fl.MLP()}, "net = mlp has none; set net to 'oblique_forest'"),
+    ({"net": fl.MLP()}, "net = MLP has none; set net to 'oblique_forest'"),
     ({"distribute": fl.OwnModels(), "aggregate": fl.Gossip()}, "their own models; remove it"),
-    ({"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
+    ({"privatise": fl.CentralDP(), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
      "privatise = CentralDP has one clipping norm for both"),
-    ({"encode": "top_k"}, "encode = top_k would distort; set encode to 'Uncompressed'"),
+    ({"encode": "top_k"}, "encode = TopK would distort; set encode to 'Uncompressed'"),
     ({"task": table(groups=1)}, "needs two groups, and task = arrays has 1"),
     ({"task": table(groups=3)}, "needs two groups, and task = arrays has 3"),
     ({"task": table(labels=3)}, "has no favourable label; set the task's favourable label"),

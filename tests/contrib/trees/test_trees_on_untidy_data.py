@@ -80,7 +80,7 @@ def test_one_threshold_is_found_in_any_column(go, column):
 def test_bins_are_the_pooled_quantiles_also_under_secure_aggregation(go):
     x = np.c_[np.exp(4 * Z), 1 + np.floor(10 * U) * 2.0**-23, np.where(U < 0.01, 9999, np.floor(10 * U)), U < 0.003,
               np.where(U < 0.9, 0, np.exp(Z)), np.ones(N)].astype(np.float32)
-    edges = go(arrays(x), Z, rounds=5, encode=fl.SecureSum(), aggregate=CENTRAL).model().edges
+    edges = go(arrays(x), Z, rounds=5, encode=fl.SecureAggregation(), aggregate=CENTRAL).model().edges
     assert torch.equal(edges, go(arrays(x), rounds=5).model().edges)
     pairs = zip(edges.numpy(), x[~TEST].T, strict=True)
     sizes = [np.unique(np.searchsorted(*pair), return_counts=True)[1] for pair in pairs]
@@ -89,7 +89,7 @@ def test_bins_are_the_pooled_quantiles_also_under_secure_aggregation(go):
 
 def test_the_counts_of_every_cohort_place_the_bins(go):
     shards = [shard.tolist() for shard in np.split(np.argsort(Z[~TEST]), 4)]
-    run = go(arrays(np.exp(Z)[:, None]), partition=shards, rounds=5, **{"schedule.sampler": fl.Fixed(m=2)})
+    run = go(arrays(np.exp(Z)[:, None]), partition=shards, rounds=5, **{"schedule.sampler": fl.UniformSampler(m=2)})
     seen = sorted({i for event in run.events if getattr(event, "cohort", None) and event.round <= 4
                    for i in event.cohort})
     edges = run.model().edges[0].numpy()
@@ -108,7 +108,7 @@ def test_counts_probes_and_edges_are_in_the_bytes(go):
 def test_the_counts_are_clipped_and_noised_with_the_update(go):
     task, grid = table("log-normal")[1], go(arrays(X[:, :2]), rounds=1, **{"net.binning": "grid"}).model().edges
     with warnings.catch_warnings(action="ignore"):
-        slight, heavy = (go(task, Z, aggregate=CENTRAL, privatise=fl.Gaussian(clip=0.1, noise_multiplier=noise))
+        slight, heavy = (go(task, Z, aggregate=CENTRAL, privatise=fl.CentralDP(clip=0.1, noise_multiplier=noise))
                          for noise in (0.01, 10))
     assert slight.history.accuracy.iloc[-1] > 0.9
     assert torch.equal(heavy.model().edges, grid)   # counts that noise could have made move no edge
@@ -220,8 +220,3 @@ def test_a_loss_that_cannot_work_is_refused(y, loss):
 def test_a_growing_loss_is_reported(go):
     with pytest.warns(UserWarning, match=r"has grown.*local\.lr"):
         go(arrays(y=SIGNAL), rounds=4, **{"local.lr": 3})
-
-
-def test_a_saved_spec_with_an_unsafe_loss_runs_with_a_warning(go):
-    with pytest.warns(UserWarning, match=r"net\.binning"):
-        go(arrays(y=SIGNAL, loss=nn.L1Loss()), rounds=1, **{"net.binning": "legacy"})

@@ -23,10 +23,10 @@ METHODS = {
     "fedavg": {"local": fl.SGD(batch=16, epochs=2, momentum=0.5, weight_decay=0.01)},
     "fedprox": {"local": fl.SGD(batch=16, clip=0.5, correct=(fl.Proximal(mu=0.3),))},
     "scaffold": {"local": fl.SGD(batch=16, correct=(fl.ControlVariate(),)), "aggregate": UNIFORM},
-    "kept-flipped": {"distribute": fl.KeepLayers(layers=("1.*",)), "attack": fl.LabelFlip(liars=0.3)},
-    "adam-liars": {"server": fl.Adaptive(), "attack": fl.SignFlip(liars=(0, 3))},
-    "private": {"privatise": fl.Gaussian(clip=0.5, noise_multiplier=1.0),
-                "schedule": fl.Lockstep(sampler=fl.Poisson(q=0.5)),
+    "kept-flipped": {"distribute": fl.LocalLayers(layers=("1.*",)), "attack": fl.LabelFlip(malicious=0.3)},
+    "adam-liars": {"server": fl.Adaptive(), "attack": fl.SignFlip(malicious=(0, 3))},
+    "private": {"privatise": fl.CentralDP(clip=0.5, noise_multiplier=1.0),
+                "schedule": fl.Synchronous(sampler=fl.PoissonSampler(q=0.5)),
                 "aggregate": fl.Mean(weights="uniform", denominator="expected")},
 }
 
@@ -34,7 +34,7 @@ METHODS = {
 def experiment(**fields):
     return fl.Experiment(**{
         "task": DIGITS, "net": fl.MLP(hidden=(24,)), "partition": fl.Dirichlet(clients=7, alpha=0.3), "rounds": 3,
-        "schedule": fl.Lockstep(sampler=fl.Fixed(m=5)), "precision": "float64", "seed": 11,
+        "schedule": fl.Synchronous(sampler=fl.UniformSampler(m=5)), "precision": "float64", "seed": 11,
         "evaluate": fl.Evaluation(every=100)} | fields)
 
 
@@ -74,7 +74,7 @@ def test_nets_agree_with_the_cpu(net, executor):
 
 
 def test_full_batches_and_many_clients():
-    agree(experiment(partition=fl.IID(clients=33), schedule=fl.Lockstep(), local=fl.SGD(batch=None, epochs=2)))
+    agree(experiment(partition=fl.IID(clients=33), schedule=fl.Synchronous(), local=fl.SGD(batch=None, epochs=2)))
 
 
 def test_the_same_run_twice_is_the_same_bits():

@@ -21,7 +21,7 @@ def experiment(**changes):
 
 @pytest.mark.parametrize("length", [{"epochs": 2}, {"steps": 9}])
 def test_a_loop_over_training_batches_equals_sgd(length):
-    plan = toy.plan_of(experiment(local=fl.SGD(batch=8, **length), schedule=fl.Lockstep(clients=(1,))))
+    plan = toy.plan_of(experiment(local=fl.SGD(batch=8, **length), schedule=fl.Synchronous(clients=(1,))))
     world = plan.world
     model = world.module(world.layout.flatten(world.net, world.dtype, world.device), train=True)
     for x, y in training_batches(world, 1, world.keys("training", 1, 1), 8, **length):
@@ -44,7 +44,7 @@ def test_test_metric_of_the_global_model_is_its_accuracy():
 @pytest.mark.slow
 def test_a_stage_replaces_the_averaged_running_statistics():
     @fl.part
-    class Doubled(fl.Apply):
+    class Doubled(fl.ServerSGD):
         def stages(self, e):
             yield fl.Stage(fl.Point.BUFFERS, self.double)
 

@@ -49,22 +49,22 @@ PLACES = {   # a built-in class, and the fields of an experiment that holds a su
     "net.of": (fl.Logistic, lambda cls: {"net": fl.Xavier(of=cls())}),
     "partition": (fl.IID, lambda cls: {"partition": cls(clients=4)}),
     "partition.of.of": (fl.IID, lambda cls: {"partition": fl.Noisy(of=fl.Rotated(of=cls(clients=4)))}),
-    "schedule": (fl.Lockstep, lambda cls: {"schedule": cls()}),
-    "sampler": (fl.Full, lambda cls: {"schedule": fl.Lockstep(sampler=cls())}),
+    "schedule": (fl.Synchronous, lambda cls: {"schedule": cls()}),
+    "sampler": (fl.AllClients, lambda cls: {"schedule": fl.Synchronous(sampler=cls())}),
     "distribute": (fl.Broadcast, lambda cls: {"distribute": cls()}),
     "fairness": (fl.PropFair, lambda cls: {"fairness": cls()}),
     "local": (fl.SGD, lambda cls: {"local": cls(steps=1)}),
     "correct": (fl.Proximal, lambda cls: {"local": fl.SGD(steps=1, correct=cls())}),
     "personalise": (fl.FineTune, lambda cls: {"personalise": cls()}),
-    "encode": (fl.Update, lambda cls: {"encode": cls()}),
+    "encode": (fl.Uncompressed, lambda cls: {"encode": cls()}),
     "network": (fl.Instant, lambda cls: {"network": cls()}),
     "attack": (fl.SignFlip, lambda cls: {"attack": cls()}),
-    "privatise": (fl.LocalNoise, lambda cls: {"privatise": cls()}),
+    "privatise": (fl.LocalDP, lambda cls: {"privatise": cls()}),
     "aggregate": (fl.Mean, lambda cls: {"aggregate": cls()}),
     "aggregate.then": (fl.Mean, lambda cls: {"aggregate": fl.NormClipping(then=fl.Bucketing(then=cls()))}),
     "reputation.then": (fl.Mean, lambda cls: {"aggregate": fl.Reputation(then=cls())}),
     "topology": (fl.Ring, lambda cls: GOSSIP | {"aggregate": fl.Gossip(topology=cls())}),
-    "server": (fl.Apply, lambda cls: {"server": cls()}),
+    "server": (fl.ServerSGD, lambda cls: {"server": cls()}),
     "probe": (fl.LabelInference, lambda cls: {"probe": cls()}),
     "evaluate": (fl.Accuracy, lambda cls: {"evaluate": fl.Evaluation(readings=(cls(),))}),
 }
@@ -88,8 +88,8 @@ def test_stages_of_an_oracle_run():
 
 
 def test_the_state_of_a_nested_stage_survives_a_resume(tmp_path):
-    sampler = fl.part(counting(fl.Full))
-    fl.run(experiment(schedule=fl.Lockstep(sampler=sampler())), tmp_path / "run", progress=False)
+    sampler = fl.part(counting(fl.AllClients))
+    fl.run(experiment(schedule=fl.Synchronous(sampler=sampler())), tmp_path / "run", progress=False)
     assert fl.open_run(tmp_path / "run").resume(rounds=3, progress=False).history.counted.tolist() == [4, 8, 12]
 
 
@@ -103,13 +103,13 @@ def test_an_outer_part_with_stages_of_its_own_cannot_hide_those_of_an_inner_one(
             yield fl.Stage(P.END, lambda _, ctx: None)
 
     for inner in (counting(fl.Mean)(), fl.Reputation()):
-        refused(lambda inner=inner: ended(experiment(aggregate=Outer(inner=inner))), inner.name, "nested")
+        refused(lambda inner=inner: ended(experiment(aggregate=Outer(inner=inner))), type(inner).__name__, "nested")
 
 
 @pytest.mark.slow
 def test_a_stage_that_the_outer_part_passes_on_runs_once():
-    outer = subclass(fl.Lockstep, stages=lambda self, e: self.sampler.stages(e))
-    assert ended(experiment(schedule=outer(sampler=counting(fl.Full)())))[-1].columns()["counted"] == 8
+    outer = subclass(fl.Synchronous, stages=lambda self, e: self.sampler.stages(e))
+    assert ended(experiment(schedule=outer(sampler=counting(fl.AllClients)())))[-1].columns()["counted"] == 8
 
 
 @pytest.mark.slow
@@ -125,8 +125,8 @@ def test_a_model_may_mean_something_else_by_stages():
 
 
 def test_the_stage_of_a_sampler_is_checked_against_the_privacy_guarantee(refused):
-    sampler = subclass(fl.Full, stages=lambda self, e: [fl.Stage(P.COHORT, lambda cohort, ctx: cohort[:1])])
-    refused(lambda: ended(fl.recipe("dp-fedavg").changed(**BASE, schedule=fl.Lockstep(sampler=sampler()))), "COHORT")
+    sampler = subclass(fl.AllClients, stages=lambda self, e: [fl.Stage(P.COHORT, lambda cohort, ctx: cohort[:1])])
+    refused(lambda: ended(fl.recipe("dp-fedavg").changed(**BASE, schedule=fl.Synchronous(sampler=sampler()))), "COHORT")
 
 
 def returning(result):
@@ -146,7 +146,7 @@ def test_each_client_gets_its_own_result_and_pays_for_it(wrap, tmp_path):
         run = fl.run(experiment(rounds=1, **fields), tmp_path / name, progress=False)
         return torch.stack([parameters_to_vector(run.model(client=i).parameters()) for i in range(4)]), run.history
 
-    alone, _ = weights("alone", distribute=fl.KeepLayers())
+    alone, _ = weights("alone", distribute=fl.LocalLayers())
     found, history = weights("halfway", aggregate=wrap(fl.part(returning(halfway))()), **GOSSIP)
     torch.testing.assert_close(found, (alone + alone.mean(0)) / 2)
     assert history.bytes_down[0] == 4 * found.numel()
@@ -161,7 +161,7 @@ def test_results_that_cannot_be_delivered_are_refused(refused):
 
 
 def staged(point, function, *messages):
-    return {"server": subclass(fl.Apply, stages=lambda self, e: [fl.Stage(point, function)],
+    return {"server": subclass(fl.ServerSGD, stages=lambda self, e: [fl.Stage(point, function)],
                                messages=lambda self, e: messages)()}
 
 
@@ -174,7 +174,7 @@ def more(**declared):
 
 
 EXACT = {
-    "default": {}, "top-k": {"encode": fl.TopK()}, "head": {"distribute": fl.KeepLayers(layers=("*.bias",))},
+    "default": {}, "top-k": {"encode": fl.TopK()}, "head": {"distribute": fl.LocalLayers(layers=("*.bias",))},
     "best model": {"evaluate": fl.Evaluation(keep_best=True)}, "function": {"aggregate": lambda x, w: w @ x},
     "stage on clients": staged(P.UPDATE, lambda updates, ctx: -updates),
     "exact message": staged(P.UPDATE, sends(lambda ctx: 1), more(exact=True)),
@@ -185,12 +185,13 @@ OFF = {
     "logged transfer": staged(P.END, lambda _, ctx: ctx.transfers.record("model", 7)),
     "target": {"evaluate": fl.Evaluation(target=0)},
     "patience": {"evaluate": fl.Evaluation(patience=1, min_delta=1), "rounds": 4},
-    "sampler": {"schedule": fl.Lockstep(sampler=subclass(fl.Full, draw=lambda self, n, r, key: torch.arange(r))())},
-    "codec": {"encode": subclass(fl.Update, payload=lambda self, arrays, space, dtype: fl.Payload(
+    "sampler": {"schedule": fl.Synchronous(sampler=subclass(fl.AllClients, draw=lambda self, n, r,
+                                                            key: torch.arange(r))())},
+    "codec": {"encode": subclass(fl.Uncompressed, payload=lambda self, arrays, space, dtype: fl.Payload(
         arrays, (next(iter(arrays.values())) > 0).sum(1)))()},
     "downloads": {"distribute": subclass(fl.Broadcast, downloads=lambda self, plan, state, cohort: 1)()},
     "returned sizes": GOSSIP | {"aggregate": returning(lambda updates: halfway(updates, down=torch.arange(4)))()},
-    "exclusion": {"aggregate": fl.Reputation(patience=0, beta=0.9), "attack": fl.SignFlip(liars=(0,)), "rounds": 3}}
+    "exclusion": {"aggregate": fl.Reputation(patience=0, beta=0.9), "attack": fl.SignFlip(malicious=(0,)), "rounds": 3}}
 
 
 @pytest.mark.slow

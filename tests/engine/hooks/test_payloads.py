@@ -5,8 +5,9 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.layout import Columns
-from fedlab_widgets.core.types import Block, Memory, Space, Table, Trained, never
+from fedlab_widgets.contrib.streaming_diloco.streaming import _keep_unsent
+from fedlab_widgets.core.layout import Coordinates
+from fedlab_widgets.core.types import Block, ClientTable, PartState, TrainResult, UpdateLayout, never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.communication import wire
 from fedlab_widgets.engine.execution.executors import OneByOne, Stacked
@@ -22,10 +23,10 @@ class Seeded(Local):
     name = "seeded"
 
     def gives(self, world):
-        return Space((Block("update", 2),))
+        return UpdateLayout((Block("update", 2),))
 
     def meant(self, world):
-        return Space((Block("update", 1),))
+        return UpdateLayout((Block("update", 1),))
 
     def steps_of(self, sizes, largest):
         return sizes * 0 + 1
@@ -33,7 +34,7 @@ class Seeded(Local):
     def train(self, world, start, cohort, mine, keys, tamper, stop):
         ids = cohort.ids.to(start)[:, None]
         rows = torch.cat([ids + 1, torch.full_like(ids, 10)], dim=1)
-        return Trained(start.clone(), start.new_zeros(len(start)), {"update": rows})
+        return TrainResult(start.clone(), start.new_zeros(len(start)), {"update": rows})
 
     def replay(self, world, rows, cohort, memory):
         assert len(rows) == len(cohort) <= 16
@@ -46,7 +47,8 @@ class Messages(fl.Distribute):
     name, certain = "messages", False
 
     def init(self, world, shared):
-        return Memory({"known": Table(world.clients, torch.full((1,), -1.0))}, {"server_total": torch.zeros(1)})
+        return PartState({"known": ClientTable(world.clients, torch.full((1,), -1.0))},
+                         {"server_total": torch.zeros(1)})
 
     def start(self, world, state, ids):
         return state.model.expand(len(ids), -1)
@@ -58,17 +60,21 @@ class Messages(fl.Distribute):
 
     def end_round(self, world, state, ids, model, rows, shared, sent):
         total = state.memory["distribute"].shared["server_total"] + sent.sum()
-        return None, Memory({"known": total.expand(len(ids), 1)}, {"server_total": total})
+        return None, PartState({"known": total.expand(len(ids), 1)}, {"server_total": total})
 
 
 class Turns(fl.SGD):
     """The first columns in odd rounds, the others in even ones."""
 
-    name, in_turn = "turns", True
+    name = "turns"
+
+    def stages(self, e):
+        yield from super().stages(e)
+        yield fl.Stage(fl.Point.MODEL, _keep_unsent)
 
     def travels(self, world, state):
         P = world.sent.width
-        return Columns(((0, 640),) if state.round % 2 == 0 else ((640, P),), P)
+        return Coordinates(((0, 640),) if state.round % 2 == 0 else ((640, P),), P)
 
 
 def go(plan, rounds, executor=None):
@@ -90,7 +96,7 @@ def test_the_receiver_makes_of_payloads_what_is_combined(line, executor):
 
 def test_liars_lie_about_payloads_and_bounds_see_what_is_meant(line):
     # A liar that flips the sign of both numbers changes nothing: the ratio stays.
-    flipped = line(local=Seeded(), attack=fl.SignFlip(liars=(0,), scale=1.0))
+    flipped = line(local=Seeded(), attack=fl.SignFlip(malicious=(0,), scale=1.0))
     assert float(go(flipped, 1)[0][1].model[0]) == pytest.approx(0.15)
     # A bound of 0.1 on what is meant cuts 0.2 to 0.1; on what was sent it would cut nothing.
     bounded = line(local=Seeded(), aggregate=fl.NormClipping(bound=0.1))
@@ -105,7 +111,7 @@ def test_downloads_may_depend_on_what_a_client_knows(line):
 
 def test_columns_take_turns():
     e = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=3), local=Turns(), rounds=4,
-                      server=fl.Momentum(beta=0.5), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
+                      server=fl.ServerMomentum(beta=0.5), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
     plan = prepare(e, world_of(e, torch.device("cpu")))
     assert plan.world.sent.width == 650, "ten rows of 64 weights, and ten biases"
     states, said = go(plan, 4)
@@ -119,13 +125,13 @@ def test_columns_take_turns():
     d = (weights[3] - weights[2]) - 0.5 * (weights[1] - weights[0])
     assert torch.allclose(u[3][:640], 0.5 * u[1][:640] + d, atol=1e-7)
     assert [s.bytes_up for s in said] == [3 * 640 * 4, 3 * 10 * 4] * 2
-    assert forecast(e).bytes_up == 2 * 3 * 650 * 4 and forecast(e).exact
+    assert forecast(e).bytes_up == 2 * 3 * 650 * 4
 
 
 def test_what_a_codec_remembers_is_cut_and_put_back():
     # Of (5, 1 | 2, 7) the last two travel; the largest of them goes out, the other joins its residual.
-    space, columns = Space((Block("update", 4),)), Columns(((2, 4),), 4)
-    mine = Memory({"residual": torch.tensor([[1.0, 1, 1, 1]])})
+    space, columns = UpdateLayout((Block("update", 4),)), Coordinates(((2, 4),), 4)
+    mine = PartState({"residual": torch.tensor([[1.0, 1, 1, 1]])})
     payload, after = wire.encoded(fl.TopK(fraction=0.5), torch.tensor([[5.0, 1, 2, 7]]), space, torch.tensor([0]), mine,
                                   columns)
     assert after.own["residual"].tolist() == [[1, 1, 3, 0]] and payload.bytes.tolist() == [8]
@@ -134,8 +140,8 @@ def test_what_a_codec_remembers_is_cut_and_put_back():
 
 
 def test_a_cut_row_names_the_tensors_that_lie_in_it_whole():
-    space = Space((Block("update", 6, shapes=((2, 2), (2,))), Block("control", 3)))
-    first, control = wire.cut(space, Columns(((4, 8),), 9)).blocks
+    space = UpdateLayout((Block("update", 6, shapes=((2, 2), (2,))), Block("control", 3)))
+    first, control = wire.cut(space, Coordinates(((4, 8),), 9)).blocks
     assert (first.width, first.shapes, control.width) == (2, ((2,),), 2)
-    assert wire.cut(space, Columns(((1, 6),), 9)).blocks[0].shapes == ()
-    assert wire.cut(space, None) is space and wire.cut(space, Columns((), 9)).width == 0
+    assert wire.cut(space, Coordinates(((1, 6),), 9)).blocks[0].shapes == ()
+    assert wire.cut(space, None) is space and wire.cut(space, Coordinates((), 9)).width == 0

@@ -10,7 +10,6 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.contracts.toy import run as run_rounds
 from fedlab_widgets.core.events import RoundEnded, from_json
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine import round as engine
@@ -21,7 +20,7 @@ from fedlab_widgets.runs.store.run_folder import flatten, unflatten
 
 BASE = {"task": fl.Digits(), "partition": fl.IID(clients=5), "net": fl.Logistic(), "local": fl.SGD(steps=2),
         "rounds": 2}
-DP = {"privatise": fl.Gaussian(noise_multiplier=1.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
+DP = {"privatise": fl.CentralDP(noise_multiplier=1.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
 P = fl.Point
 
 
@@ -36,7 +35,7 @@ def play(executor=None, state=None, rounds=None, **fields):
 
 def server(*stages, messages=(), state=None):
     """A server that applies the update, with these stages."""
-    class Staged(fl.Apply):
+    class Staged(fl.ServerSGD):
         name = "staged"
 
         def init(self, world):
@@ -76,7 +75,7 @@ def test_the_engine_names_no_method_and_no_state_of_a_part():
     # "local" and "layers" are the engine's own: a client's buffers and the weights that it keeps.
     assert not re.findall(r"""\.(?:own|shared)(?:\[|\.get\()f?["'](?!local"|layers")""", source)
     methods = {cls.__name__ for slot in ("aggregate", "fairness", "privatise", "server", "distribute", "attack")
-               for cls in fl.catalogue(slot).values()} | {"SecureSum", "Streaming", "AnchorSampling"}
+               for cls in fl.catalogue(slot).values()} | {"SecureAggregation", "Streaming", "AnchorSampling"}
     assert not methods & set(re.findall(r"\w+", " ".join(re.findall(r"from \.+parts\S* import (.*)", source, re.M))))
     assert not re.findall(r"\.(damping|excludes|listening|replies|decides|summand|sends_back|in_turn)\b", source)
 
@@ -225,14 +224,14 @@ PEERS = {"distribute": fl.OwnModels(), "aggregate": fl.Gossip(topology=fl.Ring()
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fields, kinds", [
-    ({"encode": fl.SecureSum()}, {"keys and shares", "neighbours' keys and shares", "model"}),
+    ({"encode": fl.SecureAggregation()}, {"keys and shares", "neighbours' keys and shares", "model"}),
     ({"local": fl.SGD(steps=1, correct=fl.ControlVariate()), "aggregate": fl.Mean(weights="uniform")},
      {"model", "shared state"}),
     (ADULT | {"fairness": (fl.Reweigh(), fl.FairThresholds())},
      {"model", "reweigh statistics", "reweigh reply", "fair_thresholds statistics", "fair_thresholds reply"}),
     (ADULT | {"schedule": fl.Election(size=3)}, {"model", "client selection"}),
     (PEERS, set()),
-    ({"net": fl.MLP(hidden=(4,)), "local": fl.FeatureDistillation(rows=4), "distribute": fl.KeepLayers()},
+    ({"net": fl.MLP(hidden=(4,)), "local": fl.FeatureDistillation(rows=4), "distribute": fl.LocalLayers()},
      {"server reply"}),
 ], ids=["secure", "scaffold", "fairness", "election", "gossip", "distillation"])
 def test_totals_and_forecasts_are_those_of_the_log(fields, kinds):
@@ -296,7 +295,7 @@ def test_stages_of_a_nested_part_are_never_dropped_silently():
         def stages(self, e):
             yield fl.Stage(P.END, lambda _, ctx: None)
 
-    with pytest.raises(fl.BadInput, match="inner has stages, and is nested in a part that does not run them"):
+    with pytest.raises(fl.BadInput, match="Inner has stages, and is nested in a part that does not run them"):
         play(aggregate=fl.ByBranch(then=Inner()))
 
     class Outer(fl.Mean):
@@ -319,25 +318,15 @@ def same(value, ctx):
     (P.CONTRIBUTION, "LAST", False, True), (P.SUM, "FIRST", False, True), (P.AGGREGATE, "FIRST", True, True),
     (P.MODEL, "DEFAULT", True, True)])
 def test_a_stage_that_could_bypass_clipping_or_noise_is_refused(point, order, central, local):
-    for fields, accepted in ((DP, central), ({"privatise": fl.LocalNoise(noise_multiplier=1.0)}, local)):
+    for fields, accepted in ((DP, central), ({"privatise": fl.LocalDP(noise_multiplier=1.0)}, local)):
         stage = fl.Stage(point, same, fl.StageOrder[order])
         if not accepted:
-            with pytest.raises(fl.BadInput, match=f"staged has a stage at Point.{point.name}, where it can bypass"):
+            with pytest.raises(fl.BadInput, match=f"Staged has a stage at Point.{point.name}, where it can bypass"):
                 ready(fl.Experiment(**BASE | fields, server=server(stage)), None, "cpu")
             stage = fl.Stage(point, same, fl.StageOrder[order], dp_safe=True)
         ready(fl.Experiment(**BASE | fields, server=server(stage)), None, "cpu")
 
 
 def test_a_stage_that_needs_individual_updates_is_refused_with_secure_aggregation():
-    with pytest.raises(fl.BadInput, match="staged reads individual updates, and with encode = SecureAggregation"):
-        play(server=server(fl.Stage(P.CONTRIBUTION, same)), encode=fl.SecureSum())
-
-
-def test_a_run_that_began_without_its_samplers_stage_continues_without_it():
-    class FirstOnly(fl.Fixed):
-        def stages(self, e):
-            yield fl.Stage(fl.Point.COHORT, lambda cohort, ctx: cohort[:1])
-
-    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), schedule=fl.Lockstep(sampler=FirstOnly(m=3)))
-    trips = [run_rounds(ready(e, None, "cpu", revision=revision)[0], 1)[0].trips for revision in (0, 1)]
-    assert trips == [3, 1]
+    with pytest.raises(fl.BadInput, match="Staged reads individual updates, and with encode = SecureAggregation"):
+        play(server=server(fl.Stage(P.CONTRIBUTION, same)), encode=fl.SecureAggregation())

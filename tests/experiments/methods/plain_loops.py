@@ -273,7 +273,7 @@ def distance(loop, i):
     return w
 
 
-class Scaffold(FedAvg):
+class SCAFFOLD(FedAvg):
     def begin(self):
         self.c, self.changes = self.zero, {}
 
@@ -310,7 +310,7 @@ class FedNova(FedAvg):
         self.move(self.mean(steps) * self.mean({i: update / steps[i] for i, update in updates.items()}))
 
 
-class Moon(FedAvg):
+class MOON(FedAvg):
     def train(self, i):
         def loss(w, batch):
             z, *others = (self.features(each, self.data(batch)[0]) for each in (w, self.w, previous))

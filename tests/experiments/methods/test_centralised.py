@@ -44,7 +44,7 @@ def test_the_recipe_pools_another_partition():
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("error::UserWarning")
-@pytest.mark.parametrize("who", [{"malicious_count": 2}, {"liars": (0, 2)}, {"liars": 0.6}])
+@pytest.mark.parametrize("who", [{"malicious_count": 2}, {"malicious": (0, 2)}, {"malicious": 0.6}])
 def test_it_has_no_malicious_clients(who, tmp_path):
     clean = fl.run(SETTING.changed(method=fl.Centralised()), tmp_path / "clean", progress=False)
     attacked = fl.run(clean.experiment.changed(attack=fl.LabelFlip(**who)), tmp_path / "attacked", progress=False)
@@ -57,7 +57,8 @@ def test_it_has_no_malicious_clients(who, tmp_path):
 def test_local_training_warns_if_sampling_keeps_it_from_training(tmp_path):
     with pytest.warns(UserWarning, match="schedule"):
         fl.run(
-            SETTING.changed(method=fl.LocalOnly(), schedule=fl.Lockstep(sampler=fl.Poisson(q=0.2))), tmp_path / "run"
+            SETTING.changed(method=fl.LocalOnly(), schedule=fl.Synchronous(sampler=fl.PoissonSampler(q=0.2))),
+            tmp_path / "run",
         )
 
 

@@ -25,8 +25,8 @@ SIZES = (6, 10, 7, 11, 8)
 
 # No argument is at its default, and each is strong enough to matter in three rounds.
 METHODS = {
-    "FedAvg": {}, "FedProx": {"mu": 0.5}, "Scaffold": {}, "FedDyn": {"alpha": 0.3}, "FedNova": {},
-    "Moon": {"mu": 0.7, "temperature": 0.4}, "FedSAM": {"rho": 0.1},
+    "FedAvg": {}, "FedProx": {"mu": 0.5}, "SCAFFOLD": {}, "FedDyn": {"alpha": 0.3}, "FedNova": {},
+    "MOON": {"mu": 0.7, "temperature": 0.4}, "FedSAM": {"rho": 0.1},
     "FedAvgM": {"lr": 0.8, "beta": 0.6, "nesterov": True},
     "FedAdam": {"lr": 0.05, "beta1": 0.7, "beta2": 0.8, "tau": 0.01},
     "FedYogi": {"lr": 0.05, "beta1": 0.7, "beta2": 0.8, "tau": 0.01},
@@ -70,14 +70,14 @@ IN_CI = {
     "momentum": "FedAvg FedNova FedDyn FedAvgM FedExP Ditto FedRep FedBN QFedAvg FedBuff FedALA FedDF FedLC SplitFed",
     "kept momentum": "FedAvg FedSAM FedYogi FedAdagrad LocalOnly APFL FedProto IFCA FedPAQ FjORD FedBABU LGFedAvg "
                      "PerFedAvg PFedMe PowerOfChoice",
-    "adamw": "FedAvg FedProx Scaffold Moon FedAdam FedPer FairFed FedFB HeteroFL FedNTD FedRoD FineTune",
-    "dp-sgd": "FedAvg Scaffold FedNova Ditto APFL FedBuff FedBABU FedNTD FineTune"}
+    "adamw": "FedAvg FedProx SCAFFOLD MOON FedAdam FedPer FairFed FedFB HeteroFL FedNTD FedRoD FineTune",
+    "dp-sgd": "FedAvg SCAFFOLD FedNova Ditto APFL FedBuff FedBABU FedNTD FineTune"}
 
 ADAM, DP = {"adam", "adamw"}, {"dp-sgd"}
 CODECS = {"top-k", "float16", "secure"}
 MOMENTUM = {"momentum", "momentum and decay", "kept momentum"}
 REFUSED = {
-    "Scaffold": ADAM | {"kept momentum"}, "FedNova": ADAM | {"kept momentum"} | CODECS, "Moon": DP, "FedSAM": DP,
+    "SCAFFOLD": ADAM | {"kept momentum"}, "FedNova": ADAM | {"kept momentum"} | CODECS, "MOON": DP, "FedSAM": DP,
     "FedExP": {"secure"}, "LocalOnly": {"secure"}, "FedRep": DP, "FedBN": DP, "FedProto": DP | {"secure"},
     "IFCA": DP | CODECS, "QFedAvg": ADAM | DP | {"secure"}, "FairFed": DP, "FedFB": DP, "FedPAQ": CODECS,
     "FedBuff": {"secure", "sampling"}, "HeteroFL": DP | CODECS, "FjORD": DP | CODECS, "FedALA": DP,
@@ -140,9 +140,9 @@ def experiment(name, s):
     setting = fl.Experiment(
         task=task(2 if name == "FedFB" else CLASSES), partition=fl.Natural(), net=net(name, s.users_model),
         local=optimiser(s), rounds=ROUNDS, seed=s.seed, precision="float64",
-        schedule=fl.Lockstep(spread=0.8, **{"sampler": fl.Fixed(m=s.sampled)} if s.sampled else {}),
+        schedule=fl.Synchronous(spread=0.8, **{"sampler": fl.UniformSampler(m=s.sampled)} if s.sampled else {}),
         evaluate=fl.Evaluation(readings=(fl.Accuracy(),), every=ROUNDS),
-        **{"encode": fl.SecureSum()} if s.codec == "secure" else {})
+        **{"encode": fl.SecureAggregation()} if s.codec == "secure" else {})
     codec = {"top-k": {"encode": fl.TopK(fraction=0.3)}, "float16": {"encode": fl.Float16()}}.get(s.codec, {})
     return setting, {"method": getattr(fl, name)(**METHODS[name])} | codec
 
@@ -208,7 +208,7 @@ def check_alone(name, setting):
     """Also show that the comparison can fail: the setting moves the result, or a warning says that it cannot."""
     plan, expected = check(name, [setting])
     moved = (expected - on_plain_sgd(name)).abs().max() > 100 * TOLERANCE
-    warned = any(isinstance(note, fl.Problem) and {"encode": fl.Update()} in note.changes for note in plan.notes)
+    warned = any(isinstance(note, fl.Problem) and {"encode": fl.Uncompressed()} in note.changes for note in plan.notes)
     assert warned == (setting in NO_EFFECT.get(name, ())), setting
     unprotected = name == "LocalOnly" and setting == "dp-sgd"   # it sends nothing, so it takes plain steps
     assert moved == (not warned and not unprotected), setting

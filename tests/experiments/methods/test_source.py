@@ -21,7 +21,7 @@ from ...parts.method.test_method import CENTRAL, experiment, net
 pytestmark = pytest.mark.slow
 
 # No argument is at its default.
-METHODS = [fl.FedAvg(), fl.FedProx(mu=0.5), fl.Scaffold(), fl.FedNova(), fl.FedDyn(alpha=0.3),
+METHODS = [fl.FedAvg(), fl.FedProx(mu=0.5), fl.SCAFFOLD(), fl.FedNova(), fl.FedDyn(alpha=0.3),
            fl.FedAvgM(lr=0.8, beta=0.6, nesterov=True), fl.FedAdam(lr=0.05, beta1=0.7, beta2=0.8, tau=0.01),
            fl.Ditto(mu=0.5), fl.FedPer(), fl.Median(), fl.Krum(f=1, select=2), fl.TopK(fraction=0.2)]
 EDGES = (0, 12, 50, 70, 79, 110, 160)
@@ -29,7 +29,7 @@ CLIENTS = [list(range(a, b)) for a, b in zip(EDGES, EDGES[1:], strict=False)]
 SHORT = fl.SGD(batch=32, epochs=1)   # one or two steps
 SETTINGS = {
     "sampling and momentum": {"local": fl.SGD(batch=32, epochs=2, momentum=0.6, weight_decay=0.01, schedule="cosine"),
-                              "schedule": fl.Lockstep(sampler=fl.Fixed(m=5))},
+                              "schedule": fl.Synchronous(sampler=fl.UniformSampler(m=5))},
     "BatchNorm and stragglers": {"net": net(norm=True), "local": fl.SGD(batch=16, steps=4, stragglers=0.5, clip=0.5)}}
 WRITTEN = [cls for cls in fl.catalogue("local").values()
            if issubclass(cls, fl.Method) and cls.__module__.startswith("fedlab_widgets.")]
@@ -60,7 +60,7 @@ def name_of(value):
 
 
 def test_every_plain_version_is_compared_and_shown_by_help():
-    assert {type(method) for method in METHODS} | {fl.Gaussian, fl.Reweigh} == {*PLAIN_VERSIONS}
+    assert {type(method) for method in METHODS} | {fl.CentralDP, fl.Reweigh} == {*PLAIN_VERSIONS}
     assert {version.text for version in PLAIN_VERSIONS.values()} == {
         path.read_text(encoding="utf-8") for path in FOLDER.glob("*.py")}
     for cls, version in PLAIN_VERSIONS.items():
@@ -81,7 +81,7 @@ def test_a_plain_version_equals_the_built_in(train, method, setting):
 
 
 @pytest.mark.parametrize("method", [
-    fl.Scaffold(), *(pytest.param(method, marks=pytest.mark.release) for method in METHODS if method != fl.Scaffold())],
+    fl.SCAFFOLD(), *(pytest.param(method, marks=pytest.mark.release) for method in METHODS if method != fl.SCAFFOLD())],
     ids=name_of)
 def test_a_plain_version_gives_the_same_result_on_a_gpu(train, method, tmp_path):
     repeat_on_gpu(train(plain(method)), tmp_path)
@@ -114,8 +114,8 @@ def test_a_combination_keeps_all_its_parts(train, method):
     torch.testing.assert_close(weights(train(plain(method))), weights(train(method)), rtol=0, atol=1e-9)
 
 
-@pytest.mark.parametrize("mechanism", [fl.Gaussian(clip=0.2, epsilon=2, delta=1e-3),
-                                       fl.Gaussian(clip=0.1, noise_multiplier=3, delta=None)])
+@pytest.mark.parametrize("mechanism", [fl.CentralDP(clip=0.2, epsilon=2, delta=1e-3),
+                                       fl.CentralDP(clip=0.1, noise_multiplier=3, delta=None)])
 def test_dp_fedavg_equals_the_built_in_given_the_same_normal_draws(train, mechanism):
     cell = run_cell(fl.source(mechanism).replace("torch.randn_like(total)", "normals(key, len(total), total)"))
     cell.MyGaussian.noise.__globals__["normals"] = normals
@@ -126,7 +126,7 @@ def test_dp_fedavg_equals_the_built_in_given_the_same_normal_draws(train, mechan
 
 
 def test_dp_fedavg_draws_fresh_noise_in_every_round(train):
-    privatise = run_cell(fl.source(fl.Gaussian(clip=0.5, noise_multiplier=60))).privatise
+    privatise = run_cell(fl.source(fl.CentralDP(clip=0.5, noise_multiplier=60))).privatise
     run = train(fl.FedAvg(), privatise=privatise, aggregate=CENTRAL["aggregate"], rounds=4)
     assert float(weights(run).std()) == pytest.approx(4**0.5 * 60 * 0.5 / len(CLIENTS), rel=0.1)
 
@@ -153,10 +153,10 @@ def test_reweighing_equals_the_built_in(train, method):
 
 
 def test_an_edit_changes_the_training(train):
-    without_correction = fl.source(fl.Scaffold()).replace("correction = c - c_i", "correction = 0 * c")
+    without_correction = fl.source(fl.SCAFFOLD()).replace("correction = c - c_i", "correction = 0 * c")
     edited, fedavg = weights(train(run_cell(without_correction).method)), weights(train(fl.FedAvg()))
     torch.testing.assert_close(edited, fedavg, rtol=0, atol=1e-9)
-    assert not weights(train(fl.Scaffold())).allclose(fedavg, atol=1e-4)
+    assert not weights(train(fl.SCAFFOLD())).allclose(fedavg, atol=1e-4)
 
 
 def test_every_written_method_is_copied_under_another_name():
@@ -206,9 +206,9 @@ def test_your_own_class_comes_with_its_helpers_but_not_the_rest_of_its_cell():
 
 
 def test_names_classes_and_experiments_give_the_same_text():
-    code = fl.source(fl.Scaffold())
+    code = fl.source(fl.SCAFFOLD())
     assert isinstance(code, str) and repr(code) == code
-    assert {code} == {*map(fl.source, ("SCAFFOLD", fl.Scaffold, fl.Experiment(method=fl.Scaffold())))}
+    assert {code} == {*map(fl.source, ("SCAFFOLD", fl.SCAFFOLD, fl.Experiment(method=fl.SCAFFOLD())))}
 
 
 def test_what_has_no_equal_code_is_refused(refused):
@@ -219,7 +219,7 @@ def test_what_has_no_equal_code_is_refused(refused):
     refused(lambda: fl.source(fl.FedYogi()), "FedYogi", "fl.FedAdam", "fl.TopK")
     refused(lambda: fl.source(fl.TrimmedMean()), "fl.Median")
     refused(lambda: fl.source(fl.FedPer(layers=("body.*",))), "layers", "body.*")
-    refused(lambda: fl.source(fl.Scaffold(weighted=False)), "weighted", "False")
+    refused(lambda: fl.source(fl.SCAFFOLD(weighted=False)), "weighted", "False")
     refused(lambda: fl.source(fl.Reweigh(scope="local")), "scope", "local")
     refused(lambda: fl.source(Inner()), "Inner", "top level")
     refused(lambda: fl.source("scafold"), "scafold", "SCAFFOLD")

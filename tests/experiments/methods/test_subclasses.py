@@ -42,7 +42,7 @@ def shrinking(parent):
 @pytest.mark.slow
 @pytest.mark.parametrize("parent, arguments, rates", [
     (fl.FedAvg, {"aggregate": fl.Median()}, [0.1, 0.075, 0.05]), (fl.FedProx, {"mu": 0.7}, [0.1, 0.075, 0.05]),
-    (fl.Scaffold, {}, [0.1, 0.075, 0.05]), (fl.FedAdam, {"lr": 0.03}, [0.03] * 3)])
+    (fl.SCAFFOLD, {}, [0.1, 0.075, 0.05]), (fl.FedAdam, {"lr": 0.03}, [0.03] * 3)])
 def test_hooks_that_change_nothing_give_the_parents_model(parent, arguments, rates):
     mine = shrinking(parent)(**arguments)
     run, expected = (fl.run(setting(method=method)) for method in (mine, parent(**arguments)))
@@ -66,7 +66,7 @@ def test_it_is_saved_exported_changed_and_pickled_as_the_users_class():
 
 @pytest.mark.slow
 def test_it_resumes_exactly():
-    e = setting(local=fl.SGD(epochs=1), method=shrinking(fl.Scaffold)(factor=0.9))
+    e = setting(local=fl.SGD(epochs=1), method=shrinking(fl.SCAFFOLD)(factor=0.9))
     resumed = fl.open_run(fl.run(e.changed(rounds=1)).path).resume(rounds=3)
     assert resumed.tensor("model").equal(fl.run(e).tensor("model"))
 

@@ -10,7 +10,6 @@ import torch
 from torch.utils.data import DataLoader, TensorDataset
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.aliases import public_name
 from fedlab_widgets.experiments.methods.named import NAMED
 from fedlab_widgets.experiments.methods.recipes import recipe_changes
 from fedlab_widgets.experiments.methods.swap import separate
@@ -23,13 +22,13 @@ BOUNDED = fl.Mean(weights="uniform", denominator="expected")
 SETTINGS = {
     "defaults": BASE,
     "clipping and sampling": BASE.changed(local=fl.SGD(lr=0.03, clip=1.0),
-                                          schedule=fl.Lockstep(sampler=fl.Fixed(m=10))),
-    "steps and speeds": BASE.changed(local=fl.SGD(steps=3, batch=None), schedule=fl.Lockstep(spread=0.3),
+                                          schedule=fl.Synchronous(sampler=fl.UniformSampler(m=10))),
+    "steps and speeds": BASE.changed(local=fl.SGD(steps=3, batch=None), schedule=fl.Synchronous(spread=0.3),
                                      net=fl.Logistic()),
     "Adam": BASE.changed(local=fl.Adam()),
     "DP-SGD": BASE.changed(local=fl.PrivateSGD()),
-    "central DP": BASE.changed(privatise=fl.Gaussian(), aggregate=BOUNDED),
-    "secure aggregation": BASE.changed(encode=fl.SecureSum())}
+    "central DP": BASE.changed(privatise=fl.CentralDP(), aggregate=BOUNDED),
+    "secure aggregation": BASE.changed(encode=fl.SecureAggregation())}
 
 
 class Ours(fl.Method):
@@ -69,7 +68,7 @@ def test_every_recipe_is_its_method_on_its_setting():
 @pytest.mark.parametrize("cls", NAMED)
 def test_a_named_method_is_its_recipes(cls):
     method = fl.recipe(cls.recipe).method
-    assert method == cls() and type(method) is cls is getattr(fl, cls.__name__) and public_name(cls) in dir(fl)
+    assert method == cls() and type(method) is cls is getattr(fl, cls.__name__) and cls.__name__ in dir(fl)
     assert cls().label == BOOK[cls.recipe].label and pickle.loads(pickle.dumps(method)) == method
     assert cls in (fl.LocalOnly, fl.Centralised) or re.search(r"Source: .*\d{4}", cls.__doc__, re.S)
 
@@ -111,7 +110,7 @@ def test_the_order_of_swaps_does_not_matter(stride):
         """A user's subclass of an optimiser is a method."""
 
     setting = fl.Experiment(task=fl.Digits(), local=fl.SGD(lr=0.03, epochs=2), net=fl.MLP(hidden=(8,)))
-    methods = [fl.FedAvg(), fl.Scaffold(), fl.IFCA(), fl.FedBuff(), fl.FedRep(), fl.PFedMe(), Ours(mu=1),
+    methods = [fl.FedAvg(), fl.SCAFFOLD(), fl.IFCA(), fl.FedBuff(), fl.FedRep(), fl.PFedMe(), Ours(mu=1),
                fl.FedAvg(aggregate=fl.Median()), fl.recipe("fed-pub").method, fl.FedAvg(local=Nesterov())]
     direct = [setting.changed(method=method) for method in methods]
     assert [e.method for e in direct] == methods
@@ -133,7 +132,7 @@ def test_a_default_name_follows_the_method_and_a_chosen_one_stays(method, name):
     ({"local": fl.Adam()}, train, "local"), ({"local": fl.PrivateSGD()}, train, "local"),
     ({"schedule.dropout": 0.2}, fl.FedBuff(), "schedule.dropout"), ({"net": fl.Logistic()}, fl.KMeans(), "net"),
     ({"local.lr": 0.3}, fl.recipe("fedkseed").method, "local.lr"), ({}, Ours(lr=0.3), "local.lr"),
-    ({}, Slow(), "local.lr"), ({"encode": fl.SecureSum()}, fl.FedPAQ(), "encode"),
+    ({}, Slow(), "local.lr"), ({"encode": fl.SecureAggregation()}, fl.FedPAQ(), "encode"),
     ({"local.batch": None}, train, "local.batch"), ({}, fl.Adam(), "local")])
 def test_a_value_that_a_method_cannot_keep_is_refused_with_its_fix(setting, method, path):
     e = BASE.changed(**setting)
@@ -154,12 +153,12 @@ def test_the_constructor_lets_a_method_replace_defaults_but_no_given_value():
     assert fl.Experiment(method=Ours(lr=0.3), name="a") == fl.Experiment(local=Ours(lr=0.3), name="a")
     assert fl.Experiment(method=fl.FedProx(), aggregate="median").method == fl.FedProx(aggregate=fl.Median())
     assert refusal(lambda: fl.Experiment(method=Ours(lr=0.3), local=fl.SGD(lr=0.2)))[0].paths[-1] == "local.lr"
-    assert refusal(lambda: fl.Experiment(method=fl.FedAdam(), server="momentum"))[0].paths[-1] == "server"
+    assert refusal(lambda: fl.Experiment(method=fl.FedAdam(), server="server_momentum"))[0].paths[-1] == "server"
     assert refusal(lambda: fl.Experiment(method=fl.FedRep(), local=Ours()))[0].paths[-1] == "local"
 
 
 @pytest.mark.parametrize("method, default", [
-    (fl.FedAdam(), fl.Apply()), (fl.FedPAQ(), fl.Update()), (fl.FedPer(), fl.Broadcast())])
+    (fl.FedAdam(), fl.ServerSGD()), (fl.FedPAQ(), fl.Uncompressed()), (fl.FedPer(), fl.Broadcast())])
 def test_a_default_that_is_asked_for_does_not_give_way_to_the_method(method, default):
     for make in (fl.Experiment, BASE.changed):
         problem = refusal(lambda make=make: make(method=method, **{default.slot: default}))[0]
@@ -201,7 +200,7 @@ def test_what_is_no_method_is_refused(refused, method):
 
 def test_invalid_arguments_are_refused_by_name(refused):
     refused(lambda: fl.FedProx(mu=-1), "mu", "-1")
-    refused(lambda: fl.FedAdam(server="momentum"), "server")
+    refused(lambda: fl.FedAdam(server="server_momentum"), "server")
     refused(lambda: BASE.changed(**{"method.mu": 1}), "mu")
 
 

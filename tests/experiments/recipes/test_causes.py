@@ -23,8 +23,8 @@ def score(label, experiment, metric="accuracy"):
 
 
 def test_moon_is_hurt_by_previous_models_that_are_stale():
-    every_round = SKEW.changed(partition=fl.Shards(clients=10), schedule=fl.Lockstep(), local=fl.SGD(steps=3))
-    sampled, present = (score("FedAvg", e) - score("MOON", e.changed(method=fl.Moon(mu=1)))
+    every_round = SKEW.changed(partition=fl.Shards(clients=10), schedule=fl.Synchronous(), local=fl.SGD(steps=3))
+    sampled, present = (score("FedAvg", e) - score("MOON", e.changed(method=fl.MOON(mu=1)))
                         for e in (SKEW, every_round))
     assert sampled > 3 and abs(present) < 1.5
 
@@ -47,7 +47,7 @@ def test_feddfs_teacher_is_no_better_than_the_average():
 
 
 def test_pcb_merging_gains_nothing_over_a_tuned_step_when_merging_once():
-    once = fl.Experiment(task=fl.Mnist(), partition=fl.Shards(clients=5), local=fl.SGD(lr=0.02, steps=30), rounds=1,
+    once = fl.Experiment(task=fl.MNIST(), partition=fl.Shards(clients=5), local=fl.SGD(lr=0.02, steps=30), rounds=1,
                          net=fl.WarmStart(of=fl.MLP(), rows=200, steps=30))
     mean, merged = (max(score(f"{rule.name}, {lr}", once.changed(aggregate=rule, **{"server.lr": lr}))
                         for lr in (0.25, 0.5, 1, 2)) for rule in (fl.Mean(), fl.PcbMerging()))

@@ -121,7 +121,7 @@ def test_heavy_hitters_are_found_where_parties_drop_out():
     assert min(came) < 3 <= max(came), "they did drop out"
     for e in said:   # who is not there neither sends nor is paid for; who is invited is sent the list
         assert (e.bytes_up == 0) == (len(e.cohort) == 0 or 4 < e.round < 8)
-    whole, full, _ = trained("heavy-hitters-dropped", 8, seed=1, schedule=fl.Lockstep(), **users)
+    whole, full, _ = trained("heavy-hitters-dropped", 8, seed=1, schedule=fl.Synchronous(), **users)
     f1 = [p.experiment.local.figures(p, s)["f1"] for p, s in ((plan, state), (whole, full))]
     assert f1[1] >= f1[0] >= 0.6
 
@@ -132,22 +132,22 @@ def accuracy(plan, state):
 
 
 @pytest.mark.parametrize("name, change, says", [
-    ("fedkseed", {"server": fl.Momentum()}, "set server"),
-    ("streaming-diloco", {"schedule": fl.Lockstep(sampler=fl.Fixed(m=2))}, "streaming"),
+    ("fedkseed", {"server": fl.ServerMomentum()}, "set server"),
+    ("streaming-diloco", {"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=2))}, "Streaming"),
     ("heavy-hitters", {"aggregate": fl.Mean()}, "sum_by_item"),
     ("private-bandits", {"net": fl.MLP()}, "linear_statistics"),
-    ("one-byte", {"aggregate": fl.Mean()}, "relayed"),
+    ("one-byte", {"aggregate": fl.Mean()}, "Relayed"),
     ("frl", {"encode": fl.TopK()}, "nothing to encode"),
-    ("frl", {"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
+    ("frl", {"privatise": fl.CentralDP(), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
      "privatise = CentralDP accepts values"),
-    ("gossip", {"server": fl.Momentum()}, "gossip has no server"),
-    ("gossip", {"aggregate": fl.Mean()}, "own_models gives each client its own model"),
-    ("fedcac", {"attack": fl.SignFlip()}, "attack = sign_flip accepts values"),
+    ("gossip", {"server": fl.ServerMomentum()}, "Gossip has no server"),
+    ("gossip", {"aggregate": fl.Mean()}, "OwnModels gives each client its own model"),
+    ("fedcac", {"attack": fl.SignFlip()}, "attack = SignFlip accepts values"),
     ("fedfix", {"distribute": fl.Broadcast()}, "set distribute to 'last_sent'"),
-    ("fedbuff", {"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
+    ("fedbuff", {"privatise": fl.CentralDP(), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
      "cannot account for schedule = BufferedAsync"),
-    ("rffl", {"encode": fl.Update(), "distribute": fl.Broadcast()}, "distribute"),
-    ("dp-ftrl", {"schedule": fl.Lockstep(sampler=fl.Poisson(q=0.1))}, "selects clients at random"),
+    ("rffl", {"encode": fl.Uncompressed(), "distribute": fl.Broadcast()}, "distribute"),
+    ("dp-ftrl", {"schedule": fl.Synchronous(sampler=fl.PoissonSampler(q=0.1))}, "selects clients at random"),
 ])
 def test_what_does_not_fit_is_refused_with_the_reason(name, change, says):
     with pytest.raises(fl.BadInput) as refused:

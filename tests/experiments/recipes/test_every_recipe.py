@@ -188,7 +188,7 @@ def check_tree_of_aggregators(trained):
         found, expected = _first_round(e, tree)[0], _weights_without_a_network(trained)
         assert float((found - expected).norm()) <= 1e-6 * float(expected.norm())
     else:
-        with pytest.raises(fl.BadInput, match="network = aggregator_tree"):
+        with pytest.raises(fl.BadInput, match="network = AggregatorTree"):
             e.changed(network=tree)
 
 

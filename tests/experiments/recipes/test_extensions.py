@@ -11,21 +11,21 @@ from torch.nn.functional import cross_entropy, mse_loss
 from torch.nn.utils import parameters_to_vector, vector_to_parameters
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.runs.preparation import ready
+from tests.small_recipes import small_recipe
 
 from ...engine.test_independent_loop import batches
 
-SMALL = {"partition.clients": 18, "schedule": fl.Lockstep(dropout=0.1), "net.hidden": (8,), "local.steps": 3,
+SMALL = {"partition.clients": 18, "schedule": fl.Synchronous(dropout=0.1), "net.hidden": (8,), "local.steps": 3,
          "precision": "float64", "rounds": 3}
 
 
 def played(name, **changes):
     """Three rounds, one client at a time; methods/test_plain_loops.py checks the stacked executor."""
-    plan, executor = ready(former_recipe(name).changed(**SMALL | changes), fl.OneByOne(plain=True), "cpu", workers=1)
+    plan, executor = ready(small_recipe(name).changed(**SMALL | changes), fl.OneByOne(plain=True), "cpu", workers=1)
     state, ended = begin(plan), []
     for _ in range(3):
         state, events = run_round(plan, state, executor, never)
@@ -112,8 +112,8 @@ def test_fedproto():
 @pytest.mark.slow
 @pytest.mark.parametrize("executor", [fl.Stacked(5), fl.OneByOne(plain=True)], ids=["stacked", "plain"])
 def test_fedproto_pools_the_features_of_different_architectures(executor):
-    e = former_recipe("fedproto").changed(**SMALL).changed(
-        net=[fl.MLP(hidden=(4,)), fl.MLP(hidden=(5, 8))], partition=fl.IID(clients=2), schedule=fl.Lockstep())
+    e = small_recipe("fedproto").changed(**SMALL).changed(
+        net=[fl.MLP(hidden=(4,)), fl.MLP(hidden=(5, 8))], partition=fl.IID(clients=2), schedule=fl.Synchronous())
     plan, executor = ready(e, executor, "cpu", workers=1)
     world, state, prototypes = plan.world, begin(plan), None
     models = copy.deepcopy(world.net.nets)
@@ -151,7 +151,7 @@ class Residual(nn.Module):
 @pytest.mark.parametrize("name", ["fedsam", "fedproto"])
 def test_they_train_a_module_with_batch_norm_and_dropout(name):
     torch.manual_seed(0)
-    e = former_recipe(name).changed(net=Residual(), rounds=3, **{"partition.clients": 3, "local.steps": 3,
+    e = small_recipe(name).changed(net=Residual(), rounds=3, **{"partition.clients": 3, "local.steps": 3,
                                                                  "evaluate.every": 3})
     first, again = ([event.train_loss for event in fl.stream(e) if hasattr(event, "train_loss")] for _ in range(2))
     assert first == again and first[-1] < first[0]
@@ -159,15 +159,16 @@ def test_they_train_a_module_with_batch_norm_and_dropout(name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name, changes, message", [
-    ("fedexp", {"encode": fl.SecureSum()}, "extrapolation reads individual updates"),
-    ("fedexp", {"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")}, "bypass"),
-    ("fedproto", {"privatise": fl.LocalNoise()}, "makes clients send the mean features of each class"),
+    ("fedexp", {"encode": fl.SecureAggregation()}, "Extrapolation reads individual updates"),
+    ("fedexp", {"privatise": fl.CentralDP(), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
+     "bypass"),
+    ("fedproto", {"privatise": fl.LocalDP()}, "makes clients send the mean features of each class"),
     ("fedproto", {"net": fl.Logistic()}, "needs a hidden layer"),
     ("fedsam", {"local.correct": (fl.L1Penalty(), fl.SharpnessAware())}, "put it first"),
     ("fedsam", {"fairness": fl.PropFair()}, "would drop the penalty")], ids=range(6))
 def test_refusals(name, changes, message):
     with pytest.raises(fl.BadInput, match=message):
-        ready(former_recipe(name).changed(**changes), None, "cpu")
+        ready(small_recipe(name).changed(**changes), None, "cpu")
 
 
 @pytest.mark.parametrize("part", ["SharpnessAware", "Extrapolation", "Prototypes"])
@@ -179,4 +180,4 @@ def test_it_uses_only_public_names(part):
     assert imported <= {"__future__", "collections.abc", "typing", "torch", "pydantic", "fedlab_widgets"}
     used = {(ast.unparse(node.value), node.attr) for node in nodes if isinstance(node, ast.Attribute)}
     assert {name for owner, name in used if owner == "fl"} <= set(fl.__all__)
-    assert all(owner == "self" for owner, name in used if name.startswith("_"))
+    assert all(owner == "self" for owner, name in used if name.startswith("_") and name != "__name__")

@@ -14,11 +14,11 @@ def ask(text, start=DEFAULT):
 
 
 @pytest.mark.parametrize(("text", "means"), {
-    "make client 2 a free rider": {"attack": fl.FreeRider(liars=(2,))},
-    "client 3 is an attacker": {"attack": fl.SignFlip(liars=(3,))},
-    "turn client 1 into a label flipper": {"attack": fl.LabelFlip(liars=(1,))},
-    "let clients 1 and 2 be free riders": {"attack": fl.FreeRider(liars=(1, 2))},
-    "client 0 should be a malicious client": {"attack": fl.SignFlip(liars=(0,))},
+    "make client 2 a free rider": {"attack": fl.FreeRider(malicious=(2,))},
+    "client 3 is an attacker": {"attack": fl.SignFlip(malicious=(3,))},
+    "turn client 1 into a label flipper": {"attack": fl.LabelFlip(malicious=(1,))},
+    "let clients 1 and 2 be free riders": {"attack": fl.FreeRider(malicious=(1, 2))},
+    "client 0 should be a malicious client": {"attack": fl.SignFlip(malicious=(0,))},
     "reduce the gap between men and women": {"fairness": ["reweigh"]},
     "close the gender gap": {"fairness": ["reweigh"]},
     "make the gap between women and men smaller": {"fairness": ["reweigh"]},
@@ -29,12 +29,13 @@ def ask(text, start=DEFAULT):
     "DP-SGD with epsilon 2": {"local": fl.PrivateSGD(epsilon=2)},
     "sample-level DP, epsilon 2": {"local": fl.PrivateSGD(epsilon=2)},
     "DP-SGD on 20 clients": {"local": fl.PrivateSGD(), "partition.clients": 20},
-    "use trimmed mean against 3 attackers": {"aggregate": fl.TrimmedMean(f=3), "attack": fl.SignFlip(liars=0.3)},
-    "Krum, clients 1, 2 and 3 lie": {"aggregate": fl.Krum(f=3), "attack": fl.SignFlip(liars=(1, 2, 3))},
-    "Krum with f=1, 3 attackers": {"aggregate": fl.Krum(f=1), "attack": fl.SignFlip(liars=0.3)},
+    "use trimmed mean against 3 attackers": {"aggregate": fl.TrimmedMean(f=3), "attack": fl.SignFlip(malicious=0.3)},
+    "Krum, clients 1, 2 and 3 lie": {"aggregate": fl.Krum(f=3), "attack": fl.SignFlip(malicious=(1, 2, 3))},
+    "Krum with f=1, 3 attackers": {"aggregate": fl.Krum(f=1), "attack": fl.SignFlip(malicious=0.3)},
     "Krum on 5 clients": {"aggregate": fl.Krum(f=1), "partition.clients": 5},
-    "Bulyan against 3 attackers": {"aggregate": fl.Bulyan(f=1), "attack": fl.SignFlip(liars=0.3)},   # 10 allow no more
-    "Bulyan against 4 attackers, 20 clients": {"aggregate": fl.Bulyan(f=4), "attack": fl.SignFlip(liars=0.2),
+    "Bulyan against 3 attackers": {"aggregate": fl.Bulyan(f=1),
+                                   "attack": fl.SignFlip(malicious=0.3)},   # 10 allow no more
+    "Bulyan against 4 attackers, 20 clients": {"aggregate": fl.Bulyan(f=4), "attack": fl.SignFlip(malicious=0.2),
                                                "partition.clients": 20},
 }.items())
 def test_it_is_understood(text, means):

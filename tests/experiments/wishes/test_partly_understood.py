@@ -35,18 +35,18 @@ def all_but(*ids, of=10):
     "drop client 4": all_but(4), "exclude clients 4 and 7, 10 rounds": all_but(4, 7) | {"rounds": 10},
     "all but client 0": all_but(0), "leave client 3 out": all_but(3), "client 3 does not participate": all_but(3),
     "drop client 15, 20 clients": all_but(15, of=20) | {"partition.clients": 20},
-    "make client #3 malicious": {"attack": fl.SignFlip(liars=(3,))},
-    "clients 1 and 4 flip labels": {"attack": fl.LabelFlip(liars=(1, 4))},
-    "clients 20, 2 lie": {"partition.clients": 20, "attack": fl.SignFlip(liars=0.1)},
+    "make client #3 malicious": {"attack": fl.SignFlip(malicious=(3,))},
+    "clients 1 and 4 flip labels": {"attack": fl.LabelFlip(malicious=(1, 4))},
+    "clients 20, 2 lie": {"partition.clients": 20, "attack": fl.SignFlip(malicious=0.1)},
     "add 5 clients": {"partition.clients": 15}, "evaluate on 5 clients": {"evaluate.clients": 5},
     "enforce demographic parity": {"fairness": ["parity_prices"]}, "show demographic parity": {},
     "20 clients, statistical parity": {"fairness": ["parity_prices"], "partition.clients": 20},
     "ensure equal opportunity": {"fairness": [fl.FairThresholds(gap="opportunity")]},
     "group thresholds for equality of opportunity": {"fairness": [fl.FairThresholds(gap="opportunity")]},
     "reweigh for demographic parity": {"fairness": ["reweigh"]},
-    "local DP, epsilon 2, delta 1e-6": {"privatise": fl.LocalNoise(epsilon=2, delta=1e-6)},
-    "central DP with ε=2, δ=1e-6": {"privatise": fl.Gaussian(epsilon=2, delta=1e-6), **BOUNDED},
-    "Adam, eps 3": {"local": "adam", "privatise": fl.Gaussian(epsilon=3), **BOUNDED},
+    "local DP, epsilon 2, delta 1e-6": {"privatise": fl.LocalDP(epsilon=2, delta=1e-6)},
+    "central DP with ε=2, δ=1e-6": {"privatise": fl.CentralDP(epsilon=2, delta=1e-6), **BOUNDED},
+    "Adam, eps 3": {"local": "adam", "privatise": fl.CentralDP(epsilon=3), **BOUNDED},
     "inner product manipulation with epsilon 0.5": {"attack": fl.InnerProduct(epsilon=0.5)}}.items())
 def test_what_is_meant(text, means):
     found = ask(text)
@@ -178,11 +178,11 @@ CLAUSES = [
     lambda r: (f"Dirichlet alpha {(x := r.choice([0.1, 0.3]))}", {"partition": "dirichlet", "partition.alpha": x}),
     lambda r: ("only clients {}, {} and {}".format(*(ids := sorted(r.sample(range(10), 3)))),
                {"schedule.clients": ids}),
-    lambda r: (f"{(n := r.choice([10, 30]))}% malicious clients", {"attack": fl.SignFlip(liars=n / 100)}),
+    lambda r: (f"{(n := r.choice([10, 30]))}% malicious clients", {"attack": fl.SignFlip(malicious=n / 100)}),
     lambda r: (f"evaluate every {(n := r.randint(2, 9))} rounds", {"evaluate.every": n}),
     lambda r: (f"use the {(name := r.choice(['geometric median', 'trimmed mean']))}", {"aggregate": name}),
     lambda r: ("enforce demographic parity", {"fairness": ["parity_prices"]}),
-    lambda r: (f"local DP with epsilon {(n := r.randint(1, 8))}", {"privatise": fl.LocalNoise(epsilon=n)}),
+    lambda r: (f"local DP with epsilon {(n := r.randint(1, 8))}", {"privatise": fl.LocalDP(epsilon=n)}),
     lambda r: (f"{(n := r.choice([10, 30]))}% client dropout", {"schedule.dropout": n / 100}),
 ]
 

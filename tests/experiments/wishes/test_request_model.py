@@ -31,7 +31,7 @@ def test_an_answer_waits_for_confirmation_and_the_rules_come_first():
     found = fl.wish(REQUEST, model=model)
     assert found.experiment == fl.wish(REQUEST, model="").experiment
     assert found.choices[0].wish.experiment == fl.Experiment(partition=fl.IID(clients=25),
-                                                            schedule=fl.Lockstep(dropout=0.3))
+                                                            schedule=fl.Synchronous(dropout=0.3))
     assert fl.wish("5 rounds", model=Scripted("krum")) == fl.wish("5 rounds", model="")
 
 

@@ -32,8 +32,8 @@ def starts():
     bounded = fl.Mean(weights="uniform", denominator="expected")
     return {"plain": plain, "own": own, "module": own.changed(net=nn.Linear(1, 2)),
             "function": plain.changed(local=train), "dpsgd": plain.changed(local=fl.PrivateSGD(noise_multiplier=1.0)),
-            "private": plain.changed(privatise=fl.Gaussian(epsilon=3), aggregate=bounded),
-            "secure": plain.changed(encode="secure_sum"), "topk": plain.changed(encode="top_k"),
+            "private": plain.changed(privatise=fl.CentralDP(epsilon=3), aggregate=bounded),
+            "secure": plain.changed(encode="secure_aggregation"), "topk": plain.changed(encode="top_k"),
             "attacked": plain.changed(attack="sign_flip")}
 
 
@@ -87,11 +87,12 @@ def test_no_request_about_a_private_run_is_misread(start):
 
 
 @pytest.mark.parametrize(("start", "text", "means"), [
-    ("plain", "top-k with 90% sparsity", "encode=TopK(fraction=0.1)"), ("topk", "avoid compression", "encode='update'"),
+    ("plain", "top-k with 90% sparsity", "encode=TopK(fraction=0.1)"),
+    ("topk", "avoid compression", "encode='uncompressed'"),
     ("plain", "random mask with 70% sparsity", "encode=RandomMask(fraction=0.3)"),
     ("plain", "keep the top 5%", "encode=TopK(fraction=0.05)"), ("private", "turn privacy off", "privatise=None"),
     ("plain", "90% of the clients are reliable", "schedule__dropout=0.1"), ("own", "20 rounds", "rounds=20"),
-    ("plain", "80% of the clients are honest", "attack=SignFlip(liars=0.2)"),
+    ("plain", "80% of the clients are honest", "attack=SignFlip(malicious=0.2)"),
     ("plain", "what if we used 12 clients?", "partition__clients=12"),
     ("plain", "clients drop out 30% of the time", "schedule__dropout=0.3"),
     ("private", "epsilon 1", "privatise__epsilon=1"), ("plain", "5 global epochs", "rounds=5")])
@@ -141,8 +142,8 @@ def test_plain_clauses_that_qualify_each_other_set_nothing(text):
 
 @pytest.mark.parametrize("text", ["60 rounds", "train longer", "epsilon 50", "8 clients per round", "all take part"])
 def test_a_rising_epsilon_is_stated_as_the_accountant_computes_it(text):
-    start = starts()["private"].changed(privatise=fl.Gaussian(noise_multiplier=2),
-                                        **{"schedule.sampler": fl.Poisson(q=0.3)})
+    start = starts()["private"].changed(privatise=fl.CentralDP(noise_multiplier=2),
+                                        **{"schedule.sampler": fl.PoissonSampler(q=0.3)})
     with pytest.warns(UserWarning):
         found = fl.wish(text, start, model="")
     stated = [float(word.rstrip(".")) for word in found.notes[0].split() if word[0].isdigit()]

@@ -58,7 +58,7 @@ def test_a_wish_is_read_exactly_and_every_change_is_said(name):
     ("fedntd with adam, learning rate 0.01", {"method": fl.FedNTD(), "local": fl.Adam(lr=0.01)}),
     ("fedprox and fedadam", {"method": fl.FedProx(server=fl.Adaptive())})])
 def test_a_method_and_an_optimiser_are_both_applied(text, changes):
-    start = fl.Experiment(method=fl.Scaffold())
+    start = fl.Experiment(method=fl.SCAFFOLD())
     assert fl.wish(text, start).experiment.changed(name="x") == fl.Experiment(name="x", **changes)
 
 
@@ -72,14 +72,14 @@ def test_a_method_does_not_take_the_privacy_away():
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("text", "means"), {
-    "clients 0, 2 and 7 are dishonest": {"attack": fl.SignFlip(liars=(0, 2, 7))},
-    "sign flipping attack with scale 10 by three clients": {"attack": fl.SignFlip(liars=0.3, scale=10)},
-    "label flipping on 30% of clients with median": {"attack": fl.LabelFlip(liars=0.3), "aggregate": "median"},
+    "clients 0, 2 and 7 are dishonest": {"attack": fl.SignFlip(malicious=(0, 2, 7))},
+    "sign flipping attack with scale 10 by three clients": {"attack": fl.SignFlip(malicious=0.3, scale=10)},
+    "label flipping on 30% of clients with median": {"attack": fl.LabelFlip(malicious=0.3), "aggregate": "median"},
     "clients 20 rounds 5 seed 3": {"partition.clients": 20, "rounds": 5, "seed": 3},
     "half the step size, half the number of clients": {"local.lr": 0.05, "partition.clients": 5},
     "12 different hospitals, 50 rounds instead of 30": {"partition.clients": 12, "rounds": 50},
-    "one of them is a cheater": {"attack": fl.SignFlip(liars=0.1)},
-    "don't let the server see what each hospital sends": {"encode": "secure_sum"},
+    "one of them is a cheater": {"attack": fl.SignFlip(malicious=0.1)},
+    "don't let the server see what each hospital sends": {"encode": "secure_aggregation"},
     "only clients 1, 2 and 3 take part": {"schedule.clients": (1, 2, 3)},
     "use a different seed: 3": {"seed": 3},
     "no two clients are alike": {"partition": "dirichlet"},
@@ -95,7 +95,7 @@ def test_each_change_has_the_words_that_asked_for_it():
     assert {c.path: c.why for c in found.changes} == {
         "partition.clients": "“Fourty hospitals”", "attack": "“2 lie”", "privatise": "“epsilon 3”",
         "aggregate.weights": "the other settings need it", "aggregate.denominator": "the other settings need it"}
-    assert found.experiment.attack.liars == 2 / 40
+    assert found.experiment.attack.malicious == 2 / 40
     assert (found.unknown, found.notes) == (("coffee",), ("Read “Fourty” as “forty”.",))
 
 

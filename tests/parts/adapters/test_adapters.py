@@ -38,7 +38,7 @@ def give(module, weights):
 
 def test_lora_by_hand():
     """A x = (3, 1), B A x = (3, -1), times alpha / rank = 3, added to x."""
-    net = on_identity(fl.Lora(rank=2, alpha=6))
+    net = on_identity(fl.LoRA(rank=2, alpha=6))
     give(net.adapter, {"lora_A.0": [[1, 1], [1, 0]], "lora_B.0": [[1, 0], [0, -1]]})
     assert net(X).tolist() == [[10, -1]] and torch.equal(net.net(X), X)
 
@@ -91,7 +91,7 @@ def test_a_prompt_is_read_as_text_before_the_text():
 # A block has the layers 4 -> 4, 8, 4, 16 and 16 -> 4, the head 4 -> 7: 11 layers with 68 inputs and 79 outputs.
 @pytest.mark.slow
 @pytest.mark.parametrize("net, weights", [
-    (fl.Lora(of=SMALL, rank=2), 2 * (68 + 79)), (fl.Lora(of=SMALL, rank=2, freeze_a=True), 2 * 79),
+    (fl.LoRA(of=SMALL, rank=2), 2 * (68 + 79)), (fl.LoRA(of=SMALL, rank=2, freeze_a=True), 2 * 79),
     (fl.Bottleneck(of=SMALL, width=2), (2 * 79 + 11) * 2 + 79), (fl.SoftPrompt(of=SMALL, length=3), 3 * 4),
     (fl.MixtureOfShards(of=SMALL, pool=0.5, layers=("blocks*",)), (64 + 72) // 2),
     (fl.MultiHeadRouting(of=SMALL, skills=2, heads=3, rank=1), 2 * (68 + 79) + 11 * 3 * 2),
@@ -110,7 +110,7 @@ def test_the_adapter_alone_learns_and_is_sent(net, weights):
 
 @pytest.mark.slow
 def test_the_live_loss_is_that_of_the_test_rows():
-    plan = plan_of(fl.Lora(of=SMALL))
+    plan = plan_of(fl.LoRA(of=SMALL))
     state, data = toy.run(plan, 1)[0], plan.world.data
     frozen = float(nn.functional.cross_entropy(plan.world.net.net(data.test_x), data.test_y))
     assert plan.experiment.net.views(plan, state, None)["tuning"].values == pytest.approx(
@@ -126,16 +126,16 @@ def test_averaging_error_by_hand():
 @pytest.mark.slow
 @pytest.mark.parametrize("frozen", [False, True])
 def test_averaging_is_exact_only_with_a_frozen(frozen):
-    plan = plan_of(fl.Lora(of=SMALL, freeze_a=frozen), probe="averaging_error")
+    plan = plan_of(fl.LoRA(of=SMALL, freeze_a=frozen), probe="averaging_error")
     error = fl.AveragingError().figures(plan, toy.run(plan, 1)[0])["averaging_error"]
     assert error == 0 if frozen else error > 0.01
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("net, changes, said", [
-    (SMALL, {}, "no matrices"), (fl.Lora(of=SMALL), {"distribute": "keep_layers"}, "stay local"),
-    (fl.Lora(of=SMALL), {"local": fl.SeededSteps(directions=8, steps=2)}, "sends no updates"),
-    (fl.Lora(of=SMALL), {"encode": "secure_sum", "aggregate.weights": "uniform"}, "secure aggregation")])
+    (SMALL, {}, "no matrices"), (fl.LoRA(of=SMALL), {"distribute": "local_layers"}, "stay local"),
+    (fl.LoRA(of=SMALL), {"local": fl.SeededSteps(directions=8, steps=2)}, "sends no updates"),
+    (fl.LoRA(of=SMALL), {"encode": "secure_aggregation", "aggregate.weights": "uniform"}, "secure aggregation")])
 def test_an_error_that_cannot_be_known_is_not_shown(net, changes, said):
     plan = plan_of(net, probe="averaging_error", **changes)
     assert said in " ".join(plan.notes) and not fl.AveragingError().figures(plan, toy.run(plan, 1)[0])
@@ -143,10 +143,10 @@ def test_an_error_that_cannot_be_known_is_not_shown(net, changes, said):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("net, said", [
-    (fl.Lora(of=SMALL, layers=("q_proj",)), "'q_proj' matches no linear layer; choose from blocks.0.query"),
-    (fl.SoftPrompt(of=fl.MLP()), "mlp is not a transformer"),
-    (fl.Lora(of=fl.Lora(of=SMALL)), "already has frozen weights"),
-    (fl.Lora(of=fl.AdapterPool(of=fl.MLP())), "already has frozen weights"),
+    (fl.LoRA(of=SMALL, layers=("q_proj",)), "'q_proj' matches no linear layer; choose from blocks.0.query"),
+    (fl.SoftPrompt(of=fl.MLP()), "MLP is not a transformer"),
+    (fl.LoRA(of=fl.LoRA(of=SMALL)), "already has frozen weights"),
+    (fl.LoRA(of=fl.AdapterPool(of=fl.MLP())), "already has frozen weights"),
     (fl.ScaledAdapters(of=SMALL, uniform=False, shared=True), "layers of equal width"),
     (fl.HuggingFace(), "net.path is empty")])
 def test_what_is_refused(net, said):
@@ -163,14 +163,14 @@ def test_counts_that_do_not_fit_are_refused(monkeypatch):
 
 
 def test_copies_of_a_net_share_its_weights():
-    net = on_identity(fl.Lora())
+    net = on_identity(fl.LoRA())
     copy = shallow_copy(net)
     assert copy.net[0] is not net.net[0] and copy.net[0].weight is net.net[0].weight
 
 
 @pytest.mark.slow
 def test_a_frozen_net_never_comes_back_at_random(tmp_path, monkeypatch):
-    plan = plan_of(fl.Lora(of=SMALL))
+    plan = plan_of(fl.LoRA(of=SMALL))
     run = fl.run(plan.experiment, out=tmp_path / "run", progress=False)
     monkeypatch.setattr("fedlab_widgets.runs.store.trained_model.has_rows", lambda task: False)
     assert all(map(torch.equal, run.model().net.parameters(), plan.world.net.net.parameters()))

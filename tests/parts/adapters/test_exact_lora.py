@@ -14,7 +14,7 @@ LR, STEPS, SCALE = 0.5, 3, 2.0
 
 
 def experiment(clients=3, rounds=3, residual_rank=128, **changes):
-    net = fl.ExactLora(of=fl.MLP(hidden=(30, 40)), rank=1, alpha=2, residual_rank=residual_rank)
+    net = fl.ExactLoRA(of=fl.MLP(hidden=(30, 40)), rank=1, alpha=2, residual_rank=residual_rank)
     return fl.Experiment(task=toy.table(), net=net, partition=fl.Quantity(clients=clients), rounds=rounds,
                          local=fl.SGD(lr=LR, steps=STEPS, batch=None), precision="float64").changed(**changes)
 
@@ -51,8 +51,8 @@ def ended(said):
 
 
 @pytest.mark.parametrize("changes", [
-    {}, {"clients": 1}, {"clients": 18, "rounds": 2}, {"clients": 5, "schedule.sampler": fl.Fixed(m=2)},
-    {"clients": 4, "rounds": 6, "schedule.sampler": fl.Poisson(q=0.3)}], ids=str)
+    {}, {"clients": 1}, {"clients": 18, "rounds": 2}, {"clients": 5, "schedule.sampler": fl.UniformSampler(m=2)},
+    {"clients": 4, "rounds": 6, "schedule.sampler": fl.PoissonSampler(q=0.3)}], ids=str)
 def test_it_equals_the_published_algorithm(changes):
     plan = toy.plan_of(experiment(**changes))
     world, (state, said) = plan.world, toy.run(plan, plan.experiment.rounds)
@@ -62,7 +62,7 @@ def test_it_equals_the_published_algorithm(changes):
 
 def test_plain_lora_differs_from_it():
     e = experiment()
-    plan = toy.plan_of(e.changed(net=fl.Lora(of=e.net.of, rank=1, alpha=2)))
+    plan = toy.plan_of(e.changed(net=fl.LoRA(of=e.net.of, rank=1, alpha=2)))
     ours = plan.world.read(toy.run(plan, 3)[0].model, plan.world.data.test_x)
     assert (ours - by_hand(plan.world, [[0, 1, 2]] * 3)).abs().max() > 1e-4
 
@@ -81,7 +81,7 @@ def test_bytes_by_hand():
 
 def test_a_client_downloads_the_rounds_that_it_missed():
     """Two of four clients in turn add one rank a round: 147 values for one rank, 70 + 140 + 80 for two."""
-    plan = toy.plan_of(experiment(clients=4, rounds=4, **{"schedule.sampler": fl.InTurn(size=2)}))
+    plan = toy.plan_of(experiment(clients=4, rounds=4, **{"schedule.sampler": fl.RoundRobin(size=2)}))
     sizes = [event["bytes_by_kind"]["down"].get(RESIDUAL, 0) for event in ended(toy.run(plan, 4)[1])]
     assert sizes == [2 * 8 * values for values in (0, 147, 290, 290)]
 
@@ -93,7 +93,7 @@ def test_a_full_residual_keeps_its_largest_directions():
     assert squares.tolist() == pytest.approx([1, 14])
 
 
-@pytest.mark.filterwarnings("ignore:net = exact_lora freezes a model with random weights")
+@pytest.mark.filterwarnings("ignore:net = ExactLoRA freezes a model with random weights")
 def test_truncation_is_announced_and_measured(tmp_path):
     with pytest.warns(UserWarning, match="exact for about 2 of 3 rounds.*set it to 6"):
         run = fl.run(experiment(residual_rank=4), out=tmp_path / "run", progress=False)
@@ -104,10 +104,10 @@ def test_truncation_is_announced_and_measured(tmp_path):
 
 
 @pytest.mark.parametrize("changes, said", [
-    ({"aggregate": "median"}, "set aggregate to 'mean'"), ({"server": "momentum"}, "set server to 'ServerSGD'"),
-    ({"distribute": "keep_layers"}, "one global model"), ({"local": "seeded_steps"}, "does not support local"),
-    ({"encode": "secure_sum", "aggregate.weights": "uniform"}, "secure aggregation and central DP hide"),
-    ({"net": fl.WarmStart(of=fl.ExactLora())}, "must not be wrapped")])
+    ({"aggregate": "median"}, "set aggregate to 'mean'"), ({"server": "server_momentum"}, "set server to 'ServerSGD'"),
+    ({"distribute": "local_layers"}, "one global model"), ({"local": "seeded_steps"}, "does not support local"),
+    ({"encode": "secure_aggregation", "aggregate.weights": "uniform"}, "secure aggregation and central DP hide"),
+    ({"net": fl.WarmStart(of=fl.ExactLoRA())}, "must not be wrapped")])
 def test_what_cannot_be_exact_is_refused(changes, said):
     with pytest.raises(fl.BadInput, match=said):
         experiment(**changes)

@@ -34,7 +34,7 @@ def test_tuning_all_skills_under_uniform_routing_is_tuning_their_mean():
     """So MHR-mu needs no model of its own."""
     torch.manual_seed(0)
     routed = fl.MultiHeadRouting(of=fl.MLP(hidden=(5,)), rank=2).build(torch.Size([6]), 3).double()
-    single = fl.Lora(of=fl.MLP(hidden=(5,)), rank=2, alpha=2).build(torch.Size([6]), 3).double()
+    single = fl.LoRA(of=fl.MLP(hidden=(5,)), rank=2, alpha=2).build(torch.Size([6]), 3).double()
     single.net = routed.net
     with torch.no_grad():
         routed.adapter.routing.zero_()
@@ -73,7 +73,7 @@ def test_any_model_and_task_with_more_shots_than_samples(tmp_path):
     task = fl.from_arrays(x, x[:, 0] + 3 * (torch.arange(120) >= 80), client=torch.arange(120) // 40)
     net = torch.nn.Sequential(torch.nn.Linear(4, 8), torch.nn.BatchNorm1d(8), torch.nn.Dropout(0.1),
                               torch.nn.Linear(8, 1))
-    e = fl.Experiment(task=task, net=net, schedule=fl.Lockstep(clients=(0, 1)), rounds=2,
+    e = fl.Experiment(task=task, net=net, schedule=fl.Synchronous(clients=(0, 1)), rounds=2,
                       personalise=fl.FewShot(shots=1000, lr=0.1, layers=("3.*",)))
     last = fl.run(e, tmp_path / "run").history.iloc[-1]
     assert last.unseen_client < last.unseen_zero_shot / 2, "the error, on targets that are shifted by 3"
@@ -95,7 +95,7 @@ def transfer(seed, training, rates):
     """The unseen clients' accuracy by method and learning rate; a rate of 0 stands for no tuning."""
     e = fl.recipe("mhr").changed(seed=seed, **{"partition.of.clients": 16, "schedule.clients": training,
                                                "evaluate.validation": 0.4})
-    loras = {f"LoRA {rank}": e.changed(net=fl.Lora(of=e.net.of, rank=rank, alpha=rank), distribute="broadcast")
+    loras = {f"LoRA {rank}": e.changed(net=fl.LoRA(of=e.net.of, rank=rank, alpha=rank), distribute="broadcast")
              for rank in (4, 16)}
     found = {}
     for name, each in ({"MHR": e, "Poly": e.changed(**{"net.heads": 1})} | loras).items():

@@ -25,7 +25,7 @@ def models(tmp_path_factory):
     return {kind: tiny_model(tmp_path_factory.mktemp(kind), kind, layers=3) for kind in ("gpt2", "llama", "bert")}
 
 
-def experiment(path, adapter=fl.Lora, classify=False, **fields):
+def experiment(path, adapter=fl.LoRA, classify=False, **fields):
     return fl.Experiment(
         task=fl.from_texts(TEXTS, [0, 1] * 8 if classify else None, tokenizer=path, validation=0), rounds=2,
         net=adapter(of=fl.HuggingFace(path=path, **fields)), partition=fl.IID(clients=2),
@@ -109,7 +109,7 @@ def test_idle_clients_on_disk_and_a_resumed_run_give_the_same_model(models, monk
 
 @pytest.mark.parametrize("adapter, field", [
     (lambda of: of, "net.quantisation"), (fl.Bottleneck, "gradient_checkpointing"),
-    (lambda of: fl.Offsite(of=fl.Lora(of=of), kept=1, rows=4, distil=1), "net.distil")])
+    (lambda of: fl.Offsite(of=fl.LoRA(of=of), kept=1, rows=4, distil=1), "net.distil")])
 def test_refused(models, refused, adapter, field):
     refused(lambda: toy.plan_of(experiment(models["llama"], adapter, **BOTH)), field)
 

@@ -31,7 +31,7 @@ def test_an_untrained_base_gets_a_warning(name):
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:net = scaled_adapters has one source")
+@pytest.mark.filterwarnings("ignore:net = ScaledAdapters has one source")
 @pytest.mark.parametrize("name", [
     "lora",
     pytest.param("fedins", marks=pytest.mark.release),

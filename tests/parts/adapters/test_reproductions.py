@@ -85,7 +85,7 @@ def test_routing_against_one_lora():
     e = fl.recipe("mhr")
     routed = [figures(f"{heads} heads", e.changed(**{"net.heads": heads}), "mean_client", more=turns_found)[0]
               for heads in (4, 1)]
-    one = [figures(f"LoRA of rank {r}", e.changed(net=fl.Lora(of=e.net.of, rank=r, alpha=r), distribute="broadcast"),
+    one = [figures(f"LoRA of rank {r}", e.changed(net=fl.LoRA(of=e.net.of, rank=r, alpha=r), distribute="broadcast"),
                    "mean_client")[0] for r in (4, 16)]
     assert routed[0].mean() >= one[0].mean() + 0.02
 

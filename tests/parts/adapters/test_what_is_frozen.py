@@ -9,19 +9,19 @@ import torch
 from torch import nn
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.revisions import Change
 from fedlab_widgets.contracts.toy import plan_of
 from fedlab_widgets.core import tensor_file
-from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.experiments.wishes.wish import interpret
 from fedlab_widgets.runs.store.run_folder import INITIAL
+from fedlab_widgets.stored.earlier_runs import earlier_world
+from fedlab_widgets.stored.revisions import Change
 
 X = torch.randn(60, 6, generator=torch.Generator().manual_seed(0))
 Y = torch.arange(60) % 3
 DP_SGD = {"local": fl.PrivateSGD(noise_multiplier=1.0, steps=2, batch=8, secret_noise=False)}
 CLIENT_DP = {
-    "privatise": fl.Gaussian(noise_multiplier=0.1, secret_noise=False),
+    "privatise": fl.CentralDP(noise_multiplier=0.1, secret_noise=False),
     "aggregate": fl.Mean(weights="uniform", denominator="expected"),
 }
 SIZES = {"hidden_size": 8, "num_hidden_layers": 1, "num_attention_heads": 2, "intermediate_size": 8, "num_labels": 3}
@@ -90,7 +90,7 @@ def test_statistics_change_in_ordinary_training_and_under_fedbn():
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*all clients use one mixture")
-@pytest.mark.parametrize("adapter", [fl.Lora, fl.ExactLora, fl.Bottleneck, fl.MixtureOfShards, fl.MultiHeadRouting])
+@pytest.mark.parametrize("adapter", [fl.LoRA, fl.ExactLoRA, fl.Bottleneck, fl.MixtureOfShards, fl.MultiHeadRouting])
 def test_under_an_adapter_only_the_head_changes(adapter):
     model = Model()
     tuned = fl.run(setting(adapter(of=model)), progress=False).model()
@@ -111,7 +111,7 @@ class Blocks(Model):
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:net = scaled_adapters has one source")
+@pytest.mark.filterwarnings("ignore:net = ScaledAdapters has one source")
 @pytest.mark.filterwarnings("ignore:net.kept = 1 drops no block")
 @pytest.mark.filterwarnings("ignore:the communication cost excludes the emulator")
 def test_the_rule_holds_where_public_samples_pass_through_the_model():
@@ -126,29 +126,29 @@ def test_the_rule_holds_where_public_samples_pass_through_the_model():
 
 
 def test_the_head_can_be_named():
-    assert trained_layers(setting(fl.Lora(of=Model(), head=("body.3", "top")))) == {"body.3", "top"}
-    assert trained_layers(setting(fl.Lora(of=Model(), head=()))) == set()
+    assert trained_layers(setting(fl.LoRA(of=Model(), head=("body.3", "top")))) == {"body.3", "top"}
+    assert trained_layers(setting(fl.LoRA(of=Model(), head=()))) == set()
     with pytest.raises(fl.BadInput, match=r"net\.head"):
-        plan_of(setting(fl.Lora(of=Model(), head=("fc",))))
+        plan_of(setting(fl.LoRA(of=Model(), head=("fc",))))
 
 
 def test_an_earlier_run_keeps_its_frozen_head_and_changing_statistics():
-    e = setting(fl.Lora(of=Model()))
+    e = setting(fl.LoRA(of=Model()))
     assert fl.Experiment.from_json(e.to_json()) == e
     spec = json.loads(e.to_json())
     del spec["net"]["head"]
     earlier = fl.Experiment.from_json(json.dumps(spec))
     assert earlier.net.head == ()
-    world = world_of(earlier, torch.device("cpu"), Change.FROZEN_BACKBONES.previous_revision)
+    world = earlier_world(earlier, Change.FROZEN_BACKBONES.revision - 1, warm=True)
     assert prepare(earlier, world).shared_buffers.width == 6
-    assert "head" not in fl.Lora().model_dump()
+    assert "head" not in fl.LoRA().model_dump()
 
 
 @pytest.mark.slow
 def test_all_layers_of_a_transformers_head_train():
     hf = pytest.importorskip("transformers")
     model = hf.RobertaForSequenceClassification(hf.RobertaConfig(vocab_size=20, **SIZES))
-    e = setting(fl.Lora(of=model, layers=("@attention",)), X.abs().long() + 3)
+    e = setting(fl.LoRA(of=model, layers=("@attention",)), X.abs().long() + 3)
     assert trained_layers(e) == {"classifier.dense", "classifier.out_proj"}
 
 
@@ -160,7 +160,7 @@ def test_only_weights_that_cannot_be_loaded_by_name_are_stored(tmp_path):
     model, other = (hf.ViTForImageClassification.from_pretrained(backbone) for _ in range(2))
     model.vit.layernorm.weight.data += 1
     other.vit.embeddings.cls_token.data += 1
-    run = fl.run(setting(fl.Lora(of=model), torch.randn(60, 3, 4, 4)), out=tmp_path / "run", progress=False)
+    run = fl.run(setting(fl.LoRA(of=model), torch.randn(60, 3, 4, 4)), out=tmp_path / "run", progress=False)
     stored = {name.partition("/")[2] for name in tensor_file.read(run.path / INITIAL)[0]}
     assert stored == {".by_name", "classifier.weight", "classifier.bias", "vit.layernorm.weight"}
     assert not changed(run.model(), run.model(net=other))
@@ -185,5 +185,5 @@ def test_only_weights_that_cannot_be_loaded_by_name_are_stored(tmp_path):
 )
 def test_a_request_for_lora_gets_it_with_a_note_on_an_untrained_model(text, base):
     found = interpret(text)
-    assert (found.experiment.net, found.experiment.personalise) == (fl.Lora(of=base), None)
+    assert (found.experiment.net, found.experiment.personalise) == (fl.LoRA(of=base), None)
     assert bool(found.notes) != base.takes_adapters

@@ -50,13 +50,13 @@ def test_flag_takes_an_update_whose_norm_underflows_for_zero(pairwise):
 @pytest.mark.slow
 @pytest.mark.parametrize("bad", [math.inf, math.nan])
 @pytest.mark.parametrize("parts", [{"aggregate": fl.Flag()}, {"aggregate": fl.Flag(pairwise=1000)},
-                                   {"attack": fl.Mimic(liars=(0,))}], ids=["flag", "pairwise", "mimic"])
+                                   {"attack": fl.Mimic(malicious=(0,))}], ids=["flag", "pairwise", "mimic"])
 def test_a_run_in_which_half_of_the_clients_diverge_fails_without_raising(parts, bad):
     assert isinstance(events_of(lambda i, noise: noise * (bad if i % 2 else 1), **parts)[-1], Failed)
 
 
 def test_the_median_outlasts_a_diverged_client_and_its_mimic():
-    events = events_of(lambda i, noise: noise * (math.nan if i == 3 else 1), attack=fl.Mimic(liars=(0,)),
+    events = events_of(lambda i, noise: noise * (math.nan if i == 3 else 1), attack=fl.Mimic(malicious=(0,)),
                        aggregate=fl.Median())
     assert isinstance(events[-1], Stopped)
 

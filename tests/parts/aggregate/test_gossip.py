@@ -14,7 +14,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Shown
 from fedlab_widgets.core.threads import one_thread
-from fedlab_widgets.core.types import Cohort, Memory, never
+from fedlab_widgets.core.types import Cohort, PartState, never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
@@ -70,14 +70,14 @@ def test_without_a_share_to_keep_all_count_alike(line):
 
 def test_who_does_not_come_keeps_its_model_and_nobody_mixes_with_it(line):
     """Of clients 0 and 2 each keeps 0.5 and takes 0.5 of the other: 0.175 both; client 1 stays at 0."""
-    plan = gossip_line(line, schedule=fl.Lockstep(sampler=fl.InTurn(size=2)))
+    plan = gossip_line(line, schedule=fl.Synchronous(sampler=fl.RoundRobin(size=2)))
     state, said, _ = run(plan, 1)
     assert weights(plan, state) == pytest.approx([0.175, 0.0, 0.175])
     assert said.bytes_up == 2 * 2 * 8   # they send to client 1 as well, which is away
 
 
 def test_who_hears_nobody_keeps_all_it_learned(line):
-    plan = gossip_line(line, schedule=fl.Lockstep(sampler=fl.InTurn(size=1)))
+    plan = gossip_line(line, schedule=fl.Synchronous(sampler=fl.RoundRobin(size=1)))
     assert weights(plan, run(plan, 1)[0]) == pytest.approx([0.05, 0, 0])
 
 
@@ -114,7 +114,7 @@ def mixed(part, models, shape, ids=None):
     world = replace(plan.world, layout=Layout())
     ids, ones = torch.arange(len(models)), torch.ones(len(models), dtype=torch.float64)
     cohort = Cohort(1, ids, ids, ones, ids * 0, len(models), 1.0)
-    combined, memory = part.combine(world, [models], ones, len(models), cohort, Memory({"public": models}))
+    combined, memory = part.combine(world, [models], ones, len(models), cohort, PartState({"public": models}))
     return combined.rows, memory.shared["variance"].tolist()
 
 
@@ -192,7 +192,7 @@ def test_sparse_and_dense_mixing_are_the_same_and_rows_sum_to_one():
 
 @pytest.mark.parametrize("fields, words", [
     ({"distribute": fl.Broadcast()}, "set distribute to 'own_models'"),
-    ({"server": fl.Momentum()}, "set server to 'ServerSGD'"),
+    ({"server": fl.ServerMomentum()}, "set server to 'ServerSGD'"),
     ({"aggregate": Gossip()}, "degree = 4 is too many for 3 clients, since each has only 2 others; set it to 2"),
     ({"aggregate": Gossip(topology=Regular(degree=1))}, "degree = 1 is odd, and so is the number of clients, 3"),
     ({"aggregate": Gossip(topology=Ring(reach=2))}, "reach = 2 in a ring of 3 clients"),
@@ -206,11 +206,11 @@ def test_what_cannot_be_is_refused_with_the_way_out(line, fields, words):
 
 def test_gossip_and_noise_at_the_server_do_not_meet(line):
     with pytest.raises(fl.BadInput, match="cannot calibrate its noise"):
-        gossip_line(line, privatise=fl.Gaussian())
+        gossip_line(line, privatise=fl.CentralDP())
 
 
 def test_liars_beside_stretched_variances_are_remarked_on(line):
-    attack = fl.SignFlip(liars=(0,))
+    attack = fl.SignFlip(malicious=(0,))
     notes = gossip_line(line, aggregate=Gossip(topology=Ring(), variance="all"), attack=attack).notes
     assert any("poisoned update" in note for note in notes)
     assert not any("poisoned update" in note for note in gossip_line(line, attack=attack).notes)

@@ -45,12 +45,12 @@ def test_mean_over_what_was_expected():
 
 def test_what_a_round_is_expected_to_bring(line):
     # Two clients with 2 rows and 1 row, each coming with chance 0.5 * 0.8 = 0.4.
-    schedule = fl.Lockstep(sampler=fl.Poisson(q=0.5), dropout=0.2)
+    schedule = fl.Synchronous(sampler=fl.PoissonSampler(q=0.5), dropout=0.2)
     for part, expected in ((fl.Mean(weights="uniform"), 0.8), (fl.Mean(), 1.2),
                            (fl.Mean(weights="capped", cap=4), 0.3)):
         assert line(aggregate=part, schedule=schedule).expected == pytest.approx(expected)
     # Only client 1 may come: its single row.
-    assert line(aggregate=fl.Mean(), schedule=fl.Lockstep(clients=(1,))).expected == 1
+    assert line(aggregate=fl.Mean(), schedule=fl.Synchronous(clients=(1,))).expected == 1
 
 
 def test_a_round_weighs_by_rows(line):
@@ -97,7 +97,7 @@ def test_median_ignores_weights_and_liars(line):
     # Five clients with updates 0.1 * y for y = 0, 1, 2, 1, 2 (g = -y): median 0.1. The last sends -1000 * 0.2:
     # still 0.1 for 0, 0.1, 0.2, 0.1, -200.
     rows = tuple((1.0, y, i) for i, y in enumerate((0, 1, 2, 1, 2)))
-    for attack in (None, fl.SignFlip(liars=(4,), scale=1000.0)):
+    for attack in (None, fl.SignFlip(malicious=(4,), scale=1000.0)):
         plan = line(rows, aggregate=fl.Median(), attack=attack)
         assert float(run_round(plan, begin(plan), Stacked(3), never)[0].model[0]) == pytest.approx(0.1, abs=1e-15)
 

@@ -9,7 +9,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.cli.bench import robust
-from fedlab_widgets.core.types import Memory, never
+from fedlab_widgets.core.types import PartState, never
 from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
@@ -28,7 +28,7 @@ def combine(rule, rows=ROWS, weights=None, round=1, mine=None):
     total = rule.fold(rule.fold(None, rows[:2], weights[:2]), rows[2:], weights[2:])
     world = robust._World(len(rows))
     cohort = robust.Cohort(round, torch.arange(len(rows)), weights.long(), weights, weights.long() * 0, len(rows), 1.0)
-    mine = mine or Memory({"sent": torch.zeros_like(rows)}, {"last": torch.zeros_like(rows[0])})
+    mine = mine or PartState({"sent": torch.zeros_like(rows)}, {"last": torch.zeros_like(rows[0])})
     return rule.combine(world, total, weights, float(weights.sum()), cohort, mine)
 
 
@@ -142,7 +142,7 @@ def test_fools_gold_looks_at_all_that_was_sent():
     # Before this round, 0 and 1 sent (9, 0, 0) each; now the sums are (9, 1, 0), (9, 0, 1), (0, 0, 1). Cosines: 81/82
     # = 0.988, 0, 1/sqrt 82 = 0.110. v = 0.988, 0.988, 0.110; row 2 is pardoned: 0.110 * 0.110 / 0.988 = 0.012. The two
     # have 0.012 / 0.988 of its trust, so none.
-    mine = Memory({"sent": torch.tensor([[9.0, 0, 0], [9, 0, 0], [0, 0, 0]], dtype=torch.float64)})
+    mine = PartState({"sent": torch.tensor([[9.0, 0, 0], [9, 0, 0], [0, 0, 0]], dtype=torch.float64)})
     rows = torch.eye(3, dtype=torch.float64)[[1, 2, 2]]
     found, after = combine(a.FoolsGold(), rows, mine=mine)
     assert found.tolist() == pytest.approx([0, 0, 1])
@@ -275,7 +275,7 @@ def test_two_lies_of_any_size_do_not_carry_the_result_away(rule, lie):
     total, ones = [x[:5], x[5:]], torch.ones(11, dtype=torch.float64)
     cohort = robust.Cohort(1, torch.arange(11), ones.long(), ones, ones.long(), 11, 1.0)
     total = rule.fold(rule.fold(None, x[:5], ones[:5]), x[5:], ones[5:])
-    found, _ = rule.combine(robust._World(11), total, ones, 11.0, cohort, Memory({}, {"last": torch.zeros(30)}))
+    found, _ = rule.combine(robust._World(11), total, ones, 11.0, cohort, PartState({}, {"last": torch.zeros(30)}))
     assert float((found - x[:9].mean(0)).norm()) < 1.2 * float((x[:9] - x[:9].mean(0)).norm(dim=1).max())
 
 
@@ -291,12 +291,12 @@ def refusal(line, rows=SIX, **fields):
 @pytest.mark.slow
 def test_too_few_rows_are_refused_before_the_run(line):
     said = refusal(line, aggregate=a.Krum(f=2))
-    assert "krum with f = 2 requires at least 7" in said and "expects only 6" in said and "set f to 1" in said
-    assert "trimmed_mean with f = 3 requires at least 7" in refusal(line, aggregate=a.TrimmedMean(f=3))
-    assert "bulyan with f = 1 requires at least 7" in refusal(line, aggregate=a.Bulyan())
-    assert "nearest_neighbour_mixing with f = 3" in refusal(line, aggregate=a.NearestNeighbourMixing(f=3))
-    assert "set f to 0" in refusal(line, aggregate=a.Krum(f=1), schedule=fl.Lockstep(sampler=fl.Fixed(m=4)))
-    assert "another aggregator" in refusal(line, aggregate=a.Krum(f=1), schedule=fl.Lockstep(clients=(0, 3)))
+    assert "Krum with f = 2 requires at least 7" in said and "expects only 6" in said and "set f to 1" in said
+    assert "TrimmedMean with f = 3 requires at least 7" in refusal(line, aggregate=a.TrimmedMean(f=3))
+    assert "Bulyan with f = 1 requires at least 7" in refusal(line, aggregate=a.Bulyan())
+    assert "NearestNeighbourMixing with f = 3" in refusal(line, aggregate=a.NearestNeighbourMixing(f=3))
+    assert "set f to 0" in refusal(line, aggregate=a.Krum(f=1), schedule=fl.Synchronous(sampler=fl.UniformSampler(m=4)))
+    assert "another aggregator" in refusal(line, aggregate=a.Krum(f=1), schedule=fl.Synchronous(clients=(0, 3)))
     assert "select to 5" in refusal(line, aggregate=a.Krum(f=1, select=6))
     assert "3 buckets" in refusal(line, aggregate=a.Bucketing(then=a.Krum(f=1)))
     line(SIX, aggregate=a.Bucketing(then=a.TrimmedMean(f=1)))
@@ -315,9 +315,10 @@ def test_a_refusal_carries_the_change_that_resolves_it():
 @pytest.mark.slow
 def test_too_many_attackers_only_warn(line):
     def warned(rule, attack, **fields):
-        return [note for note in line(SIX, aggregate=rule, attack=attack, **fields).notes if note.startswith(rule.name)]
+        return [note
+                for note in line(SIX, aggregate=rule, attack=attack, **fields).notes if note.startswith(rule._title)]
 
-    two, half = fl.SignFlip(liars=(0, 3)), fl.SignFlip(liars=(0, 1, 3))
+    two, half = fl.SignFlip(malicious=(0, 3)), fl.SignFlip(malicious=(0, 1, 3))
     assert [note.changes for note in warned(a.Krum(f=1), two)] == [()]   # f = 2 needs 7 updates
     for rule in (a.TrimmedMean, a.NearestNeighbourMixing, fl.MeanAroundMedian):
         assert [note.changes for note in warned(rule(f=1), two)] == [({".f": 2},)]
@@ -325,16 +326,16 @@ def test_too_many_attackers_only_warn(line):
     for rule in (a.GeometricMedian(), a.CentredClipping(), a.MajoritySign()):
         assert warned(rule, half) and not warned(rule, two)
     # A client that never participates does not count; one that is sampled in half of the rounds counts half.
-    assert not warned(a.TrimmedMean(f=1), two, schedule=fl.Lockstep(clients=(1, 2, 3, 4)))
-    assert not warned(a.TrimmedMean(f=1), two, schedule=fl.Lockstep(sampler=fl.Poisson(q=0.5)))
+    assert not warned(a.TrimmedMean(f=1), two, schedule=fl.Synchronous(clients=(1, 2, 3, 4)))
+    assert not warned(a.TrimmedMean(f=1), two, schedule=fl.Synchronous(sampler=fl.PoissonSampler(q=0.5)))
 
 
 def test_the_trusted_client_must_be_there_and_honest(line):
     assert "IDs from 0 to 5" in refusal(line, aggregate=a.FLTrust(trusted=6))
-    assert "IDs from 1 to 2" in refusal(line, aggregate=a.FLTrust(), schedule=fl.Lockstep(clients=(1, 2)))
-    said = refusal(line, aggregate=a.FLTrust(), schedule=fl.Lockstep(dropout=0.5))
+    assert "IDs from 1 to 2" in refusal(line, aggregate=a.FLTrust(), schedule=fl.Synchronous(clients=(1, 2)))
+    said = refusal(line, aggregate=a.FLTrust(), schedule=fl.Synchronous(dropout=0.5))
     assert "rate is 0.5" in said and "dropout to 0" in said
-    assert "3, which is malicious" in refusal(line, aggregate=a.FLTrust(trusted=3), attack=fl.SignFlip(liars=(3,)))
+    assert "3, which is malicious" in refusal(line, aggregate=a.FLTrust(trusted=3), attack=fl.SignFlip(malicious=(3,)))
 
 
 def test_rules_that_know_clients_take_no_mixed_rows(line):
@@ -354,14 +355,14 @@ def test_a_round_that_is_too_small_says_so(line):
     assert "5 client updates, but received 4; f is reduced to 0" in a.Krum(f=1).warning(4)
     assert a.Krum(f=1).warning(5) is None and "reduced to 0" in a.TrimmedMean(f=1).warning(1)
     assert "received 2" in a.Bucketing().warning(4) and a.Bucketing().warning(5) is None
-    assert "nearest" in a.NearestNeighbourMixing(f=2).warning(4) and "reduced to 1" in a.Bulyan(f=2).warning(10)
+    assert "Nearest" in a.NearestNeighbourMixing(f=2).warning(4) and "reduced to 1" in a.Bulyan(f=2).warning(10)
     plan = line(tuple((1.0, i % 3, i) for i in range(20)), aggregate=a.Krum(f=6),
-                schedule=fl.Lockstep(sampler=fl.Poisson(q=0.8)))
+                schedule=fl.Synchronous(sampler=fl.PoissonSampler(q=0.8)))
     state, said = begin(plan), []
     for _ in range(12):
         state, events = run_round(plan, state, Stacked(20), never)
         said += [e.text for e in events if hasattr(e, "text")]
-    assert any("krum with f = 6 requires at least 15 client updates" in text for text in said) and len(said) < 12
+    assert any("Krum with f = 6 requires at least 15 client updates" in text for text in said) and len(said) < 12
 
 
 def test_rounds_with_memory_by_hand(line):
@@ -377,7 +378,7 @@ def test_rounds_with_memory_by_hand(line):
 
 def test_fools_gold_keeps_what_clients_sent_between_rounds(line):
     plan = line(tuple((1.0, i % 3, i) for i in range(3)), aggregate=a.FoolsGold(),
-                schedule=fl.Lockstep(sampler=fl.Fixed(m=2)))
+                schedule=fl.Synchronous(sampler=fl.UniformSampler(m=2)))
     state, seen = begin(plan), set()
     for _ in range(4):
         state, events = run_round(plan, state, Stacked(2), never)
@@ -389,4 +390,5 @@ def test_stands_for_and_terms_are_those_of_the_next_rule():
     expected = a.Mean(weights="uniform", denominator="expected")
     assert a.NormClipping(then=expected).stands_for(3, 7.0) == 7 and a.Bucketing().stands_for(3, 7.0) == 3
     assert a.NormClipping(then=expected).sensitivity is None   # a median length depends on everybody
-    assert replace(Memory()).shared == {} and a.Bucketing(then=a.Mean()).weigh(torch.tensor([2, 5])).tolist() == [2, 5]
+    assert replace(PartState()).shared == {} and a.Bucketing(then=a.Mean()).weigh(torch.tensor([2, 5])).tolist() == [2,
+                                                                                                                     5]

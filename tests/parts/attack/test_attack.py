@@ -32,33 +32,33 @@ def model(plan):
 
 def test_a_round_with_a_liar(line):
     # Updates 0.05 and 0.2. Client 1 sends -3 * 0.2 = -0.6: mean -0.275.
-    assert model(line(attack=fl.SignFlip(liars=(1,), scale=3.0))) == pytest.approx(-0.275, abs=1e-15)
+    assert model(line(attack=fl.SignFlip(malicious=(1,), scale=3.0))) == pytest.approx(-0.275, abs=1e-15)
     # Client 0 trains on labels 2 - y, so (1, 1) and (2, 2): g = ((0 - 1) 1 + (0 - 2) 2)/2 = -2.5, end 0.25; mean 0.225.
-    assert model(line(attack=fl.LabelFlip(liars=(0,)))) == pytest.approx(0.225, abs=1e-15)
-    assert model(line(attack=fl.SignFlip(liars=()))) == model(line()) == pytest.approx(0.125, abs=1e-15)
+    assert model(line(attack=fl.LabelFlip(malicious=(0,)))) == pytest.approx(0.225, abs=1e-15)
+    assert model(line(attack=fl.SignFlip(malicious=()))) == model(line()) == pytest.approx(0.125, abs=1e-15)
 
 
 @pytest.mark.slow
 def test_a_share_of_liars_is_rounded_and_drawn_by_seed(line):
-    plans = [line(TEN, attack=fl.SignFlip(liars=0.3), seed=seed) for seed in range(5)]
+    plans = [line(TEN, attack=fl.SignFlip(malicious=0.3), seed=seed) for seed in range(5)]
     assert all(len(p.liars) == 3 and p.liars.tolist() == sorted(set(p.liars.tolist())) for p in plans)
     assert len({tuple(p.liars.tolist()) for p in plans}) > 1
-    assert len(line(TEN, attack=fl.SignFlip(liars=0.0)).liars) == 0
-    assert line(TEN, attack=fl.SignFlip(liars=(7, 2, 7))).liars.tolist() == [2, 7]
-    assert line(TEN, attack=fl.SignFlip(liars=1.0)).liars.tolist() == list(range(10))
+    assert len(line(TEN, attack=fl.SignFlip(malicious=0.0)).liars) == 0
+    assert line(TEN, attack=fl.SignFlip(malicious=(7, 2, 7))).liars.tolist() == [2, 7]
+    assert line(TEN, attack=fl.SignFlip(malicious=1.0)).liars.tolist() == list(range(10))
 
 
 def test_lying_marks_the_right_clients(line):
-    plan = line(TEN, attack=fl.SignFlip(liars=(2, 7)))
+    plan = line(TEN, attack=fl.SignFlip(malicious=(2, 7)))
     assert plan.lying(torch.tensor([0, 2, 3, 7, 9])).tolist() == [False, True, False, True, False]
 
 
 def test_a_liar_who_is_no_client_is_refused(line):
     with pytest.raises(fl.BadInput, match="attack.malicious = 10 is not a valid client ID"):
-        line(TEN, attack=fl.SignFlip(liars=(3, 10)))
+        line(TEN, attack=fl.SignFlip(malicious=(3, 10)))
 
 
 @pytest.mark.parametrize("liars", [1.5, -0.1, (-1,)])
 def test_liars_out_of_range_are_refused(liars):
     with pytest.raises(fl.BadInput, match="malicious"):
-        fl.SignFlip(liars=liars)
+        fl.SignFlip(malicious=liars)

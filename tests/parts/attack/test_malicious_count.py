@@ -5,6 +5,7 @@ import json
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.engine.plan import liars
 from fedlab_widgets.runs.report import differences
 
 SETTING = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=10), rounds=1)
@@ -13,7 +14,7 @@ COUNTED = SETTING.changed(attack=fl.SignFlip(malicious_count=3, scale=5))
 
 def test_count_equals_the_same_fraction(tmp_path):
     counted = fl.run(COUNTED, tmp_path / "count")
-    fraction = fl.run(COUNTED.changed(**{"attack.liars": 0.3}), tmp_path / "fraction")
+    fraction = fl.run(COUNTED.changed(**{"attack.malicious": 0.3}), tmp_path / "fraction")
     assert counted.clients.liar.sum() == 3
     assert counted.tensor("model").equal(fraction.tensor("model"))
     assert fl.open_run(counted.path).experiment == COUNTED
@@ -23,11 +24,13 @@ def test_count_equals_the_same_fraction(tmp_path):
 def test_every_attack_takes_a_count_and_omits_it_when_unused():
     for cls in fl.catalogue("attack").values():
         if cls.__module__.startswith("fedlab_widgets"):
-            assert cls(malicious_count=2).liars is None
+            assert cls(malicious_count=2).malicious is None
             assert "malicious_count" not in cls().model_dump()
 
 
-@pytest.mark.parametrize("fields", [{"liars": 2}, {"liars": 0.1, "malicious_count": 1}, {"malicious_count": 0.5}])
+@pytest.mark.parametrize(
+    "fields", [{"malicious": 2}, {"malicious": 0.1, "malicious_count": 1}, {"malicious_count": 0.5}]
+)
 def test_wrong_values_name_the_count(fields):
     with pytest.raises(fl.BadInput, match="malicious_count"):
         fl.SignFlip(**fields)
@@ -41,26 +44,33 @@ def test_count_is_limited_to_participating_clients():
 @pytest.mark.filterwarnings("error::UserWarning")
 def test_only_a_written_integer_one_warns():
     with pytest.warns(UserWarning, match="malicious_count=1.*malicious=1.0") as caught:
-        attack = fl.SignFlip(liars=1)
+        attack = fl.SignFlip(malicious=1)
     assert [each.filename for each in caught] == [__file__]
-    assert attack == fl.SignFlip(liars=1.0)
+    assert attack == fl.SignFlip(malicious=1.0)
     with pytest.warns(UserWarning, match="malicious_count"):
-        COUNTED.changed(**{"attack.liars": 1})
+        COUNTED.changed(**{"attack.malicious": 1})
     saved = SETTING.changed(attack=attack).changed(**{"attack.scale": 2}).to_json()
-    assert fl.Experiment.from_json(saved.replace('"liars": 1.0', '"liars": 1')).attack.liars == 1
-
-
-def test_a_users_field_of_that_name_stays_independent():
-    class WithOwnCount(fl.Attack):
-        malicious_count: int = 5
-
-    assert dict(WithOwnCount(liars=0.5)) == {"liars": 0.5, "malicious_count": 5}
-    assert WithOwnCount(malicious_count=1).liars == 0.2
+    assert fl.Experiment.from_json(saved.replace('"malicious": 1.0', '"malicious": 1')).attack.malicious == 1
 
 
 def test_runs_are_named_by_their_count():
-    for other in (SETTING, COUNTED.changed(**{"attack.liars": 0.1}), COUNTED.changed(**{"attack.malicious_count": 1})):
+    for other in (
+        SETTING,
+        COUNTED.changed(**{"attack.malicious": 0.1}),
+        COUNTED.changed(**{"attack.malicious_count": 1}),
+    ):
         names = differences.names([differences.settings(json.loads(each.to_json())) for each in (COUNTED, other)])
         assert "3 malicious" in names[0]
         assert "count" not in names[1]
         assert "no attack" not in names[0]
+
+
+def test_a_subclass_may_set_either_default():
+    class Half(fl.SignFlip):
+        malicious: float = 0.5
+
+    class Three(fl.SignFlip):
+        malicious_count: int | None = 3
+
+    attacks = Half(), Three(), Three(malicious=0.1), fl.SignFlip()
+    assert [len(liars(attack, 10, seed=0)) for attack in attacks] == [5, 3, 1, 2]

@@ -45,13 +45,13 @@ def lie(part, honest=HONEST, liars=1):
 
 
 def test_every_attack_says_what_it_must_see():
-    levels = {"own data", "own row", "all honest rows", "the aggregate"}
+    access = {"wrong data": "own data", "wrong updates": "own update",
+              "seeing all honest updates": "all honest updates"}
     for name, part in fl.catalogue("attack").items():
         if part.__module__.startswith("fedlab_widgets."):
-            assert part.access in levels and f"Access: {part.access.replace('row', 'update')}" in part.__doc__, name
+            assert f"Access: {access[part.tag]}" in part.__doc__, name
             # Liars that only see each other's rows need them all as well, and learn nothing of honest ones.
-            assert part.needs_all == (part.access == "all honest rows" or name in ("reverse_ranks", "sybils"))
-    assert a.LabelFlip.access == "own data" and a.Scaled.access == "own row" and a.ALIE.access == "all honest rows"
+            assert part.needs_all == (part.tag == "seeing all honest updates" or name in ("reverse_ranks", "sybils"))
 
 
 def test_alie_stays_within_the_deviations():
@@ -163,8 +163,9 @@ def test_a_free_rider_sends_nothing_or_a_row_of_some_length():
 def test_a_round_with_colluders(line):
     # Updates 0.05 and 0.2 (see conftest); client 1 lies. -2 * 0.05 = -0.1: mean -0.025. ALIE and Mimic have one honest
     # row to go by, and send 0.05: mean 0.05. A free rider sends 0: mean 0.025.
-    for part, mean in ((a.InnerProduct(epsilon=2, liars=(1,)), -0.025), (a.ALIE(liars=(1,)), 0.05),
-                       (a.Mimic(liars=(1,)), 0.05), (a.FreeRider(liars=(1,)), 0.025), (a.Scaled(liars=(1,)), 1.025)):
+    for part, mean in ((a.InnerProduct(epsilon=2, malicious=(1,)), -0.025), (a.ALIE(malicious=(1,)), 0.05),
+                       (a.Mimic(malicious=(1,)), 0.05), (a.FreeRider(malicious=(1,)), 0.025),
+                       (a.Scaled(malicious=(1,)), 1.025)):
         plan = line(attack=part)
         assert float(run_round(plan, begin(plan), Stacked(1), never)[0].model[0]) == pytest.approx(mean, abs=1e-15)
 
@@ -172,7 +173,7 @@ def test_a_round_with_colluders(line):
 @pytest.mark.parametrize("kind", [a.ALIE, a.InnerProduct, a.GaussianNoise])
 def test_a_lie_goes_through_the_codec_as_everybodys_row_does(kind):
     """Of 650 weights a tenth arrives, and what arrives is what is billed."""
-    e = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=3), attack=kind(liars=(1,)),
+    e = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=3), attack=kind(malicious=(1,)),
                       encode=fl.TopK(fraction=0.1), aggregate=fl.Krum(f=0), rounds=1)
     arrived = []
 
@@ -194,11 +195,11 @@ def test_an_attack_without_strength_says_so(line):
         return " ".join(line(rows=rows, partition=fl.IID(clients=10), attack=part, **how).notes)
 
     assert "attack.z = 0.00; the poisoned update is then close" in notes(a.ALIE(z=None))   # 2 of 10: the default
-    assert "attack.z" not in notes(a.ALIE()) + notes(a.ALIE(z=None, liars=0.4))
-    assert "partition = iid" in notes(a.MinMax())
-    assert "0.04 of 10 clients rounds to zero" in notes(a.SignFlip(liars=0.04))
-    some = fl.Lockstep(clients=(0, 1, 2))
-    assert "lists clients that never participate (7)" in notes(a.SignFlip(liars=(1, 7)), schedule=some)
+    assert "attack.z" not in notes(a.ALIE()) + notes(a.ALIE(z=None, malicious=0.4))
+    assert "partition = IID" in notes(a.MinMax())
+    assert "0.04 of 10 clients rounds to zero" in notes(a.SignFlip(malicious=0.04))
+    some = fl.Synchronous(clients=(0, 1, 2))
+    assert "lists clients that never participate (7)" in notes(a.SignFlip(malicious=(1, 7)), schedule=some)
 
 
 # --- the backdoor ---------------------------------------------------------------------------------------------------
@@ -224,7 +225,7 @@ def test_poisoned_rows_have_trigger_and_target():
 @pytest.fixture(scope="module")
 def digits(tmp_path_factory):
     e = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=5), rounds=6,
-                      attack=a.Backdoor(liars=0.2, target=7, factor=5))
+                      attack=a.Backdoor(malicious=0.2, target=7, factor=5))
     return fl.run(e, out=tmp_path_factory.mktemp("backdoor") / "run", progress=False)
 
 
@@ -254,8 +255,8 @@ def test_the_interval_by_hand():
 # --- bad input ------------------------------------------------------------------------------------------------------
 
 @pytest.mark.parametrize("part, said", [
-    (a.ALIE(liars=1.0), "all 2 clients are malicious; reduce attack.malicious"),
-    (a.MinSum(liars=(0, 1)), "min_sum needs honest updates"),
+    (a.ALIE(malicious=1.0), "all 2 clients are malicious; reduce attack.malicious"),
+    (a.MinSum(malicious=(0, 1)), "MinSum needs honest updates"),
     (a.Backdoor(target=3), r"attack.target = 3 is not a valid label; valid labels are 0 \(0\) to 2"),
     (a.Backdoor(size=2), r"attack.size = 2 is larger than a sample \(1\); set it to 1 or less"),
 ])

@@ -4,7 +4,7 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.types import Memory, never
+from fedlab_widgets.core.types import PartState, never
 from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
@@ -19,7 +19,7 @@ def after(plan, rounds):
 
 def test_proximal_gives_its_two_terms():
     start = torch.tensor([[1.0, -2.0], [0.0, 4.0]])
-    a, b = fl.Proximal(mu=0.5).affine(None, start, Memory())
+    a, b = fl.Proximal(mu=0.5).affine(None, start, PartState())
     assert a == 0.5 and b.tolist() == [[-0.5, 1.0], [0.0, -2.0]]
 
 
@@ -51,7 +51,7 @@ def test_scaffold_over_two_rounds(line):
 def test_scaffold_with_half_of_the_clients(line):
     # Only client 0 comes: its change of variate -0.5 counts for 1 of N = 2, so c = -0.25. w = 0.05.
     plan = line(local=fl.SGD(lr=0.1, epochs=1, batch=None, correct=(fl.ControlVariate(),)),
-                schedule=fl.Lockstep(sampler=fl.InTurn(size=1)))
+                schedule=fl.Synchronous(sampler=fl.RoundRobin(size=1)))
     state = after(plan, 1)
     assert float(state.memory["local"].shared["0.c"][0]) == pytest.approx(-0.25, abs=1e-15)
     assert float(state.model[0]) == pytest.approx(0.05, abs=1e-15)

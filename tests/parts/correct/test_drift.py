@@ -11,12 +11,12 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.threads import one_thread
-from fedlab_widgets.core.types import Memory, never
+from fedlab_widgets.core.types import PartState, never
 from fedlab_widgets.engine import round as engine
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.correct import Contrastive, DynamicRegulariser, NormaliseSteps
-from fedlab_widgets.parts.server import Momentum
+from fedlab_widgets.parts.server import ServerMomentum
 
 X, Y = load_digits(return_X_y=True)
 DIGITS = fl.from_arrays(X[:300].reshape(-1, 1, 8, 8) / 8 - 1, Y[:300], name="a few digits")
@@ -56,7 +56,7 @@ def test_feddyn_over_two_rounds(line):
 
 def test_feddyn_with_half_of_the_clients(line):
     # Client 0 alone moves 0.05 and is half of all: u = 0.5 * 0.05 = 0.025, w = 0.05 + 0.025.
-    one = fl.Lockstep(sampler=fl.InTurn(size=1))
+    one = fl.Synchronous(sampler=fl.RoundRobin(size=1))
     state, _ = after(line(local=one_step(DynamicRegulariser(alpha=0.5)), schedule=one), 1)
     assert float(state.model[0]) == pytest.approx(0.075, abs=1e-15)
 
@@ -78,7 +78,7 @@ def test_feddyn_comes_to_the_common_minimum_and_fedavg_does_not(line):
 
 def test_feddyn_needs_equal_weights_under_central_privacy():
     with pytest.raises(fl.BadInput, match="aggregate.weights"):
-        fl.Experiment(local=fl.SGD(correct=(DynamicRegulariser(),)), privatise=fl.Gaussian(),
+        fl.Experiment(local=fl.SGD(correct=(DynamicRegulariser(),)), privatise=fl.CentralDP(),
                       aggregate=fl.Mean(weights="capped", denominator="expected"))
 
 
@@ -111,8 +111,8 @@ def test_fednova_sends_one_number_more(line):
 
 @pytest.mark.parametrize("wrong, said", [
     ({"local": fl.Adam(correct=(NormaliseSteps(),))}, "steps of SGD"),
-    ({"encode": fl.TopK()}, "encode = top_k.*set encode to 'Uncompressed'"),
-    ({"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")}, "privatise")])
+    ({"encode": fl.TopK()}, "encode = TopK.*set encode to 'Uncompressed'"),
+    ({"privatise": fl.CentralDP(), "aggregate": fl.Mean(weights="uniform", denominator="expected")}, "privatise")])
 def test_fednova_refuses_what_would_spoil_its_lengths(wrong, said):
     with pytest.raises(fl.BadInput, match=said):
         fl.Experiment(**{"local": fl.SGD(correct=(NormaliseSteps(),)), **wrong})
@@ -135,7 +135,7 @@ def test_moon_is_the_gradient_of_the_papers_loss(net):
     w, start, last = (world.layout.real.put(world.layout.real.take(first + noise(n))) for n in (1, 2, 3))
     x, share = world.shards.x[:12].view(2, 6, 1, 8, 8), torch.full((2, 6), 1 / 6, dtype=torch.float64)
     share[1, 4:] = 0
-    mine = Memory(own={"last": last})
+    mine = PartState(own={"last": last})
     found = world.layout.views(part.batch(world, w, x, None, share, start, mine))
     for i in range(2):
         tensors = {name: t[i].clone().requires_grad_() for name, t in world.layout.views(w).items()}
@@ -197,7 +197,7 @@ class Roads(fl.Net):
 
 
 def test_moon_refuses_a_net_without_a_learned_representation():
-    with pytest.raises(fl.BadInput, match="last layer.*TwoRoads.*choose net = mlp or cnn"):
+    with pytest.raises(fl.BadInput, match="last layer.*TwoRoads.*choose net = MLP or cnn"):
         contrast_world(Roads(), local=fl.SGD(correct=(Contrastive(),)))
 
 
@@ -250,9 +250,9 @@ def test_three_rounds_against_a_plain_loop(method):
     correct = {"feddyn": (DynamicRegulariser(alpha=0.3),), "fednova": (NormaliseSteps(),), "fedavgm": ()}[method]
     e = fl.Experiment(
         task=DIGITS, net=fl.Logistic(), partition=fl.Dirichlet(clients=6, alpha=0.3), rounds=3, seed=4,
-        schedule=fl.Lockstep(sampler=fl.Fixed(m=3)), precision="float64", name=method,
+        schedule=fl.Synchronous(sampler=fl.UniformSampler(m=3)), precision="float64", name=method,
         local=fl.SGD(lr=0.2, epochs=1, batch=16, correct=correct),
-        server=Momentum(lr=0.8, beta=0.9) if method == "fedavgm" else fl.Apply(),
+        server=ServerMomentum(lr=0.8, beta=0.9) if method == "fedavgm" else fl.ServerSGD(),
         aggregate=fl.Mean(weights="uniform" if method == "feddyn" else "samples"))
     with one_thread():
         plan = prepare(e, world_of(e, torch.device("cpu")))

@@ -37,7 +37,7 @@ def test_epsilon_is_infinite_if_no_update_is_sent(mechanism, layers, is_sent):
 
 def test_kept_layers_stay_at_home():
     """The weight matrix lies in columns 0 .. 9, the bias in 16 and 17 (64 bytes on). The bias stays at home."""
-    p = plan(fl.KeepLayers(layers=("*bias",)))
+    p = plan(fl.LocalLayers(layers=("*bias",)))
     assert p.world.layout.names == ("1.weight", "1.bias") and p.world.sent.ranges == ((0, 10),)
     assert p.experiment.distribute.price(p.world) == 40
     first = begin(p)
@@ -53,7 +53,7 @@ def test_kept_layers_stay_at_home():
 
 
 def test_who_never_trained_starts_from_the_initial_layers():
-    p = plan(fl.KeepLayers(layers=("*bias",)))
+    p = plan(fl.LocalLayers(layers=("*bias",)))
     state = begin(p)
     state.own.scatter(torch.tensor([1]), torch.tensor([[7.0, 8.0]]))
     start = p.experiment.distribute.start(p.world, state, torch.tensor([0, 1]))
@@ -62,7 +62,7 @@ def test_who_never_trained_starts_from_the_initial_layers():
 
 def test_all_layers_kept_is_learning_alone(line):
     # Client 0: one step of 0.1 from 0 along -0.5, client 1 along -2; nothing travels, the global weight stays 0.
-    p = line(distribute=fl.KeepLayers())
+    p = line(distribute=fl.LocalLayers())
     state, events = run_round(p, begin(p), Stacked(2), never)
     assert state.own.gather(torch.tensor([0, 1]))[:, 0].tolist() == pytest.approx([0.05, 0.2])
     assert float(state.model[0]) == 0 and (events[-1].bytes_up, events[-1].bytes_down) == (0, 0)
@@ -70,4 +70,4 @@ def test_all_layers_kept_is_learning_alone(line):
 
 def test_layers_that_are_not_there_are_named():
     with pytest.raises(fl.BadInput, match="distribute.layers = '9.*' matches no layer"):
-        plan(fl.KeepLayers(layers=("9.*",)))
+        plan(fl.LocalLayers(layers=("9.*",)))

@@ -5,7 +5,7 @@ import torch
 from safetensors.torch import load, save
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.types import Cohort, Combined, Memory, Table, View, never
+from fedlab_widgets.core.types import AggregationResult, ClientTable, Cohort, PartState, View, never
 from fedlab_widgets.engine.execution.executors import OneByOne, Stacked
 from fedlab_widgets.engine.forecast import forecast
 from fedlab_widgets.engine.plan import begin, models
@@ -23,10 +23,7 @@ class Swap(fl.Aggregate):
 
     def combine(self, world, total, weights, expected, cohort, mine):
         rows = gathered(total)
-        return Combined(rows.mean(0), rows.flip(0)), mine
-
-    def links(self, world, round, ids):
-        return torch.full_like(ids, 3)
+        return AggregationResult(rows.mean(0), rows.flip(0)), mine
 
     def views(self, plan, state, cohort):
         return {"who": View("lines", "Who", "who came", labels=("first",), values=(float(cohort.ids[0]),))}
@@ -39,10 +36,7 @@ class Half(fl.Aggregate):
 
     def combine(self, world, total, weights, expected, cohort, mine):
         rows = gathered(total)
-        return Combined(rows.sum(0), rows / 2, torch.tensor([5, 7])), mine
-
-    def sends_back(self, world):
-        return None
+        return AggregationResult(rows.sum(0), rows / 2, torch.tensor([5, 7])), mine
 
 
 class Public(Swap):
@@ -51,22 +45,10 @@ class Public(Swap):
     name = "public"
 
     def init(self, world, space):
-        return Memory({"public": Table(world.clients, torch.full((space.width,), 1.0, dtype=world.dtype))})
+        return PartState({"public": ClientTable(world.clients, torch.full((space.width,), 1.0, dtype=world.dtype))})
 
     def combine(self, world, total, weights, expected, cohort, mine):
-        return super().combine(world, total, weights, expected, cohort, mine)[0], Memory({"public": gathered(total)})
-
-
-class Once(fl.Aggregate):
-    """Who came once does not come again."""
-
-    name, excludes = "once", True
-
-    def init(self, world, space):
-        return Memory({"excluded": Table(world.clients, torch.zeros(1))})
-
-    def combine(self, world, total, weights, expected, cohort, mine):
-        return gathered(total).mean(0), Memory({"excluded": (cohort.ids[:, None] == 1).float()})
+        return super().combine(world, total, weights, expected, cohort, mine)[0], PartState({"public": gathered(total)})
 
 
 class InTurns(fl.Schedule):
@@ -74,26 +56,13 @@ class InTurns(fl.Schedule):
 
     name = "in_turns"
 
-    @property
-    def certain(self):
-        return True
-
-    def eligible(self, clients):
-        return range(clients)
-
-    def rate(self, clients):
-        return 1 / clients
-
-    def asked(self, clients):
-        return 1
-
-    def sampling(self, clients):
-        return None
+    def participation(self, clients):
+        return fl.Participation(range(clients), 1 / clients, exact=True)
 
     def next(self, world, state):
         ids = torch.tensor([state.round % 2])
         return Cohort(state.round + 1, ids, world.shards.train[ids], torch.ones(1, dtype=torch.float64), ids * 0, 1,
-                      state.time + 0.5), Memory()
+                      state.time + 0.5), PartState()
 
 
 def go(plan, rounds, executor=None):
@@ -113,8 +82,8 @@ def test_each_client_goes_on_from_what_came_back(line):
         assert state.own.gather(BOTH)[:, 0].tolist() == pytest.approx([0.245, 0.2])
         assert float(state.model[0]) == pytest.approx(0.2225)
         assert said[1].update_norm == pytest.approx(0.2225 - 0.125)
-    # One weight of 8 bytes: each sends it over three links, and gets one back; nothing is downloaded before.
-    assert (said[0].bytes_up, said[0].bytes_down) == (48, 16)
+    # One weight of 8 bytes: each sends it, and gets one back; nothing is downloaded before.
+    assert (said[0].bytes_up, said[0].bytes_down) == (16, 16)
     assert models(p, state, BOTH)[:, 0].tolist() == pytest.approx([0.245, 0.2])
 
 
@@ -164,7 +133,7 @@ def test_independent_beginnings_differ_and_do_not_move_with_torchs_numbers():
 
 
 def test_one_row_for_all_is_refused(line):
-    with pytest.raises(fl.BadInput, match="distribute = own_models .* aggregate = mean produces one update for all"):
+    with pytest.raises(fl.BadInput, match="distribute = OwnModels .* aggregate = Mean produces one update for all"):
         line(distribute=fl.OwnModels())
 
 
@@ -188,11 +157,6 @@ def test_and_what_else_they_were_told_is_as_old(line):
     assert state.memory["distribute"].own["0.c"].gather(BOTH)[:, 0].tolist() == pytest.approx([-0.25, -1.25])
 
 
-def test_who_is_shut_out_is_not_asked(line):
-    state, said = go(line(aggregate=Once()), 2)
-    assert [s.cohort for s in said] == [[0, 1], [0]] and said[1].bytes_down == 8
-
-
 def test_a_snapshot_holds_all_of_it(line):
     p = line(aggregate=Public(), distribute=fl.OwnModels())
     state, _ = go(p, 2)
@@ -211,8 +175,7 @@ def test_views_are_recorded_when_a_round_is_read(line):
     assert [e.round for e in said] == [2, 3] and said[0].views["who"]["values"] == (0.0,)
 
 
-def test_the_forecast_counts_links_and_what_comes_back(line):
+def test_the_forecast_counts_what_comes_back(line):
     p = line(aggregate=Swap(), distribute=fl.OwnModels(), rounds=2)
     due = forecast(p.experiment, "cpu")
-    assert (due.bytes_up, due.bytes_down, due.exact) == (96, 32, True)
-    assert not forecast(line(aggregate=Half(), distribute=fl.OwnModels(), rounds=2).experiment, "cpu").exact
+    assert (due.bytes_up, due.bytes_down) == (32, 32)

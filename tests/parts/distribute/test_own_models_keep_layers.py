@@ -5,7 +5,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.threads import one_thread
-from fedlab_widgets.core.types import Combined, never
+from fedlab_widgets.core.types import AggregationResult, never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
@@ -19,11 +19,11 @@ class Sevens(fl.Aggregate):
 
     def combine(self, world, total, weights, expected, cohort, mine):
         rows = gathered(total)
-        return Combined(rows.mean(0), torch.full_like(rows, 7.0)), mine
+        return AggregationResult(rows.mean(0), torch.full_like(rows, 7.0)), mine
 
 
 def test_kept_layers_are_those_that_were_trained_and_the_others_come_back():
-    e = fl.recipe("fed-pub").changed(aggregate=Sevens(), schedule=fl.Lockstep(sampler=fl.Fixed(m=5)))
+    e = fl.recipe("fed-pub").changed(aggregate=Sevens(), schedule=fl.Synchronous(sampler=fl.UniformSampler(m=5)))
     plan = prepare(e, world_of(e, torch.device("cpu")))
     state, ids, columns = begin(plan), torch.arange(16), plan.world.layout.columns
     first = e.distribute.start(plan.world, state, ids)
@@ -40,8 +40,8 @@ def test_kept_layers_are_those_that_were_trained_and_the_others_come_back():
 
 
 @pytest.mark.parametrize("changes, says", [
-    ({"aggregate": fl.Mean()}, "aggregate = mean produces one update for all; set distribute to 'LocalLayers'"),
-    ({"aggregate": fl.Gossip()}, "aggregate = gossip mixes whole models.*set distribute to 'own_models'"),
+    ({"aggregate": fl.Mean()}, "aggregate = Mean produces one update for all; set distribute to 'LocalLayers'"),
+    ({"aggregate": fl.Gossip()}, "aggregate = Gossip mixes whole models.*set distribute to 'own_models'"),
 ])
 def test_neighbours_that_do_not_fit_are_refused_with_the_way_out(changes, says):
     with pytest.raises(fl.BadInput, match=says):

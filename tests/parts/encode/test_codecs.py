@@ -8,15 +8,16 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.random import seeds
-from fedlab_widgets.core.types import Block, Memory, Space, Table
+from fedlab_widgets.core.types import Block, ClientTable, PartState, UpdateLayout
 from fedlab_widgets.parts import encode
-from fedlab_widgets.parts.encode import Drive, Float16, LowRank, Quantise, RandomMask, Sign, TopK
+from fedlab_widgets.parts.encode import DRIVE, Float16, LowRank, Quantise, RandomMask, Sign, TopK
+from fedlab_widgets.parts.encode.base import encoded_bytes
 from fedlab_widgets.parts.encode.bit_packing import bytes_for, packed, unpacked
 from fedlab_widgets.parts.encode.drive import hadamard
 from fedlab_widgets.runs.figures.accuracy_per_megabyte import accuracy_per_megabyte
 
 KEYS = seeds.keys(1, "encode", 1, torch.arange(2000))
-ALL = [Drive(), Float16(), Float16(format="bfloat16"), LowRank(), LowRank(feedback=False), Quantise(), RandomMask(),
+ALL = [DRIVE(), Float16(), Float16(format="bfloat16"), LowRank(), LowRank(feedback=False), Quantise(), RandomMask(),
        RandomMask(feedback=True), Sign(), Sign(feedback=False)]
 
 
@@ -28,14 +29,14 @@ class Tensors(Block):
 
 
 def space(width, *shapes):
-    return Space((Tensors("update", width, shapes=shapes),))
+    return UpdateLayout((Tensors("update", width, shapes=shapes),))
 
 
 def sent(codec, rows, where=None, mine=None):
     """(arrays, memory afterwards, what arrives) of rows given as a list or as a tensor."""
     rows = torch.tensor(rows) if isinstance(rows, list) else rows
     where = where or space(rows.shape[1])
-    arrays, mine = codec.encode(rows, where, KEYS[:len(rows)], mine or Memory())
+    arrays, mine = codec.encode(rows, where, KEYS[:len(rows)], mine or PartState())
     return arrays, mine, codec.decode(arrays, where)
 
 
@@ -45,7 +46,7 @@ def on_the_wire(codec, arrays, where):
 
 
 def empty(width, **more):
-    return Memory({"residual": torch.zeros(1, width), **more})
+    return PartState({"residual": torch.zeros(1, width), **more})
 
 
 # --- one number by hand for each ------------------------------------------------------------------------------------
@@ -86,7 +87,7 @@ def test_signs_and_their_mean_size_over_two_rounds():
         arrays, mine, arrived = sent(Sign(), [row], mine=mine)
         assert on_the_wire(Sign(), arrays, space(4)) == struct.pack("<Bf", byte, size)
         assert arrived.tolist() == [arrives] and mine.own["residual"].tolist() == [kept]
-    assert Sign().price(space(10_000), torch.float32) == 1250 + 4
+    assert encoded_bytes(Sign(), space(10_000), torch.float32) == 1250 + 4
 
 
 def test_levels():
@@ -109,12 +110,13 @@ def test_one_level_is_a_sign_or_nothing():
 def test_buckets_have_a_length_each():
     """Two entries a bucket: [3, 4] and [0, -7] have lengths 5 and 7, and a control of one column has its own. A code of
     5 levels takes 4 bits, and 5 columns a byte a plane: 4 bytes and three lengths."""
-    where = Space((Block("update", 4), Block("control", 1)))
+    where = UpdateLayout((Block("update", 4), Block("control", 1)))
     codec = Quantise(levels=5, bucket=2)
     arrays, _, arrived = sent(codec, [[3.0, 4.0, 0.0, -7.0, 0.5]], where)
     assert arrays["norms"].tolist() == [[5.0, 7.0, 0.5]] and arrived.tolist() == [[3.0, 4.0, 0.0, -7.0, 0.5]]
-    assert codec.price(where, torch.float32) == 4 + 3 * 4
-    assert Quantise(levels=16, bucket=10_000).price(space(10_000), torch.float32) == 6 * 1250 + 4   # d (1 + 5) / 8 + 4
+    assert encoded_bytes(codec, where, torch.float32) == 4 + 3 * 4
+    assert encoded_bytes(Quantise(levels=16, bucket=10_000), space(10_000),
+                         torch.float32) == 6 * 1250 + 4   # d (1 + 5) / 8 + 4
 
 
 def test_random_places_follow_from_the_seed():
@@ -124,10 +126,10 @@ def test_random_places_follow_from_the_seed():
     places = arrived[0].nonzero()[:, 0]
     assert len(places) == 2 and torch.equal(arrived[0, places], 2 * row[0, places])
     assert on_the_wire(codec, arrays, space(4))[:8] == struct.pack("<q", int(KEYS[0]))
-    assert codec.price(space(4), torch.float32) == 16
+    assert encoded_bytes(codec, space(4), torch.float32) == 16
     kept = sent(RandomMask(fraction=0.5, feedback=True), row, mine=empty(4))
     assert torch.equal(kept[2], arrived / 2) and torch.equal(kept[1].own["residual"], row - arrived / 2)
-    other = RandomMask(fraction=0.5).encode(row.expand(20, 4), space(4), KEYS[:20], Memory())[0]
+    other = RandomMask(fraction=0.5).encode(row.expand(20, 4), space(4), KEYS[:20], PartState())[0]
     assert len({tuple(v) for v in other["values"].sort(1).values.tolist()}) > 2   # each client draws its own places
 
 
@@ -139,18 +141,18 @@ def test_rotated_signs():
     """
     rows = torch.zeros(3, 8)
     rows[0, 0], rows[1, :2], rows[2, :2] = 8, 1, torch.tensor([3.0, 1.0])
-    arrays, _, arrived = sent(Drive(), rows)
+    arrays, _, arrived = sent(DRIVE(), rows)
     assert arrived[0].tolist() == pytest.approx(rows[0].tolist(), abs=1e-5)
     assert arrays["scale"][:, 0].tolist() == pytest.approx([8**0.5, 0.5**0.5, 10 * 8**0.5 / 24], rel=1e-5)
     assert arrived[2].tolist() == pytest.approx([10 / 3] + 7 * [0], abs=1e-5)
-    assert Drive().price(space(8), torch.float32) == 1 + 4 + 8
-    assert Drive(log2_piece=14).price(space(10_000), torch.float32) == 16_384 // 8 + 12   # d' / 8 + 12
+    assert encoded_bytes(DRIVE(), space(8), torch.float32) == 1 + 4 + 8
+    assert encoded_bytes(DRIVE(log2_piece=14), space(10_000), torch.float32) == 16_384 // 8 + 12   # d' / 8 + 12
 
 
 def test_what_is_turned_keeps_its_length_along_the_row():
     """scale |y|_1 = |y|^2, so the inner product of what arrives with the row is the row's square, whatever the seed."""
     rows = seeds.normals(KEYS[:5], 3000).double()
-    arrived = sent(Drive(), rows)[2]
+    arrived = sent(DRIVE(), rows)[2]
     assert torch.allclose((arrived * rows).sum(1), rows.square().sum(1))
     x = rows[:, :64]
     assert torch.allclose(hadamard(hadamard(x)), x) and torch.allclose(hadamard(x).norm(dim=1), x.norm(dim=1))
@@ -167,14 +169,14 @@ def test_one_step_of_power_iteration():
     assert arrived[0].tolist() == pytest.approx([2.7, 0.3, 0, 0.9, 0.1, 0, 0, 0, 0, 7, 8], abs=1e-12)
     assert mine.own["residual"][0].tolist() == pytest.approx([0.3, -0.3, 0, -0.9, 0.9, 0, 0, 0, 0, 0, 0], abs=1e-12)
     assert mine.own["basis"].abs()[0].tolist() == pytest.approx([9 / 10**0.5, 1 / 10**0.5, 0], abs=1e-12)
-    assert codec.price(where, torch.float32) == 4 * (3 + 3 + 2)
+    assert encoded_bytes(codec, where, torch.float32) == 4 * (3 + 3 + 2)
 
 
 def test_a_warm_start_finds_the_largest_direction():
     """Of diag(3, 1, 0) the second direction shrinks by (1/3)^2 a round: after ten only 3 in the corner is left."""
     where, codec = space(9, (3, 3)), LowRank(feedback=False)
     rows = torch.diag(torch.tensor([3.0, 1.0, 0.0])).view(1, 9)
-    mine = Memory({"basis": torch.ones(1, 3)})
+    mine = PartState({"basis": torch.ones(1, 3)})
     for _ in range(10):
         _, mine, arrived = sent(codec, rows, where, mine)
     assert arrived[0].tolist() == pytest.approx([3] + 8 * [0], abs=1e-5)
@@ -188,16 +190,17 @@ def test_a_matrix_of_that_rank_arrives_whole():
     world = type("World", (), {"clients": 3, "dtype": torch.float64, "device": torch.device("cpu"),
                                "keys": lambda self, *a: seeds.keys(1, *a)})()
     mine = codec.init(world, where)
-    assert isinstance(mine.own["basis"], Table)
+    assert isinstance(mine.own["basis"], ClientTable)
     arrived = sent(codec, rows, where, mine.of(torch.arange(3)))[2]
-    assert torch.allclose(arrived, rows) and codec.price(where, torch.float32) == 4 * 44
+    assert torch.allclose(arrived, rows) and encoded_bytes(codec, where, torch.float32) == 4 * 44
     # Where two factors are no smaller, the matrix goes as it is: 2 (2 + 5) > 10.
-    assert codec.matrices(space(12, (2, 5), (2,))) == [] and codec.price(space(12, (2, 5), (2,)), torch.float32) == 48
+    assert codec.matrices(space(12, (2, 5), (2,))) == [] and encoded_bytes(codec, space(12, (2, 5), (2,)),
+                                                                           torch.float32) == 48
 
 
 # --- what they promise ----------------------------------------------------------------------------------------------
 
-@pytest.mark.parametrize("codec", [Quantise(), Quantise(levels=1, bucket=16), RandomMask(fraction=0.5), Drive()],
+@pytest.mark.parametrize("codec", [Quantise(), Quantise(levels=1, bucket=16), RandomMask(fraction=0.5), DRIVE()],
                          ids=str)
 def test_right_on_average(codec):
     """Over 2,000 draws the mean of what arrives is the row: within 0.05 of its length, and what chance leaves."""
@@ -211,13 +214,13 @@ def test_right_on_average(codec):
 def test_nothing_is_lost_with_feedback(codec):
     """What arrived over twelve rounds and what is kept at their end are what was learned."""
     where = space(110, (10, 10), (10,))
-    mine = Memory({"residual": torch.zeros(3, 110, dtype=torch.float64),
+    mine = PartState({"residual": torch.zeros(3, 110, dtype=torch.float64),
                    "basis": torch.ones(3, 10, dtype=torch.float64)})
     learned = arrived = torch.zeros(3, 110, dtype=torch.float64)
     for t in range(12):
         rows = seeds.normals(seeds.keys(2, "rows", t, torch.arange(3)), 110, torch.float64)
         arrays, after = codec.encode(rows, where, seeds.keys(2, "encode", t, torch.arange(3)), mine)
-        mine = Memory(mine.own | after.own)
+        mine = PartState(mine.own | after.own)
         learned, arrived = learned + rows, arrived + codec.decode(arrays, where)
     assert torch.allclose(arrived + mine.own["residual"], learned, rtol=0, atol=1e-12)
     assert float(mine.own["residual"].norm()) > 0.1   # something had been left out
@@ -228,7 +231,7 @@ def test_nothing_is_lost_with_feedback(codec):
                          ids=["nothing learned", "nobody", "hardly anything"])
 def test_edges(codec, rows):
     where = space(110, (10, 10), (10,))
-    mine = Memory({"residual": torch.zeros(rows.shape), "basis": torch.ones(len(rows), 10)})
+    mine = PartState({"residual": torch.zeros(rows.shape), "basis": torch.ones(len(rows), 10)})
     arrays, _, arrived = sent(codec, rows, where, mine)
     assert arrived.shape == rows.shape and bool(arrived.isfinite().all())
     assert float(arrived.abs().sum()) <= 200 * float(rows.abs().sum())
@@ -241,7 +244,7 @@ def test_what_is_no_number_is_seen_to_be_none(codec):
     """A client whose training exploded must not arrive as a fine update, or the run would go on."""
     rows = torch.ones(1, 110)
     rows[0, 5] = float("nan")
-    mine = Memory({"residual": torch.zeros(1, 110), "basis": torch.ones(1, 10)})
+    mine = PartState({"residual": torch.zeros(1, 110), "basis": torch.ones(1, 10)})
     masked = isinstance(codec, RandomMask)   # which may not send it this time
     assert masked or not sent(codec, rows, space(110, (10, 10), (10,)), mine)[2].isfinite().all()
 
@@ -256,7 +259,8 @@ def test_recipes_train(name, tmp_path):
     assert run.history.bytes_up.nunique() == 1
     if name != "powersgd":   # whose bytes depend on the shapes
         clients = 5 if name == "fedpaq" else 10
-        assert run.history.bytes_up[0] == clients * e.encode.price(space(width), torch.float32) < clients * width
+        assert run.history.bytes_up[0] == clients * encoded_bytes(e.encode, space(width),
+                                                                  torch.float32) < clients * width
 
 
 # --- the picture ----------------------------------------------------------------------------------------------------
@@ -265,12 +269,12 @@ def test_recipes_train(name, tmp_path):
 def test_accuracy_per_megabyte(tmp_path):
     """Two clients send 4,810 numbers of 4 bytes, or 602 bytes of signs and a size: MB after the first of two rounds."""
     runs = {}
-    for codec in (fl.Update(), Sign()):
+    for codec in (fl.Uncompressed(), Sign()):
         e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), encode=codec, rounds=2)
         runs[codec.name] = fl.run(e, out=tmp_path / codec.name, seeds=2, progress=False)
     for given in (runs, list(runs.values())):
         data = accuracy_per_megabyte(given).data
-        assert data["run"].tolist() == ["update"] * 2 + ["sign"] * 2 and set(data["seeds"]) == {2}
+        assert data["run"].tolist() == ["uncompressed"] * 2 + ["sign"] * 2 and set(data["seeds"]) == {2}
         assert data["MB up"].tolist() == pytest.approx([0.03848, 0.07696, 0.001212, 0.002424])
         pair = [run.history.accuracy.iloc[1] for run in (runs["sign"], *runs["sign"].replicates)]
         last = data.iloc[-1]

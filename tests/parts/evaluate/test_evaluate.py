@@ -174,7 +174,7 @@ def test_personal_models_are_read_on_their_own_rows(line):
 
     On the test set (ten rows of each) every client's model is read: (0 + 10 * 0.5) + (10 * 0.5 + 0) over 2 * 20 rows.
     """
-    plan = line(((1.0, 1, 0),) * 10 + ((1.0, 2, 1),) * 10, distribute=fl.KeepLayers())
+    plan = line(((1.0, 1, 0),) * 10 + ((1.0, 2, 1),) * 10, distribute=fl.LocalLayers())
     state = begin(plan)
     state.own.scatter(torch.tensor([0, 1]), torch.tensor([[1.0], [2.0]], dtype=torch.float64))
     found = measure(plan, state)

@@ -72,7 +72,7 @@ def test_plain_text_is_continued_from_its_middle(path, monkeypatch, length, refe
     assert compared(monkeypatch, e)[1] == [reference] * 2
 
 
-@pytest.mark.parametrize("changes", [{}, {"distribute": fl.KeepLayers()}])
+@pytest.mark.parametrize("changes", [{}, {"distribute": fl.LocalLayers()}])
 def test_a_model_that_learns_the_response_scores_one(path, tmp_path, changes):
     run = fl.run(experiment(path, PAIRS, 0.2, rounds=3, **changes), out=tmp_path / "run", progress=False)
     assert run.history[METRICS].iloc[-1].tolist() == [1] * 4
@@ -89,7 +89,7 @@ def test_an_ordinary_sweep_compares_adapters(path, tmp_path):
 
 def test_other_models_and_a_missing_library_are_refused(path, monkeypatch):
     digits = fl.Experiment(task=fl.Digits(), evaluate=fl.Evaluation(readings=(fl.TextMetrics(),)))
-    with pytest.raises(fl.BadInput, match="text_metrics"):
+    with pytest.raises(fl.BadInput, match="TextMetrics"):
         toy.plan_of(digits)
     monkeypatch.setattr(text_metrics, "find_spec", lambda name: None)
     with pytest.raises(fl.BadInput, match=r"\[text-metrics\]"):

@@ -17,9 +17,10 @@ ROUNDS, EPSILON = 4, 2.0
 BOUNDED = fl.Mean(weights="uniform", denominator="expected")
 MECHANISMS = {
     "dp-sgd": {"local": fl.PrivateSGD(epsilon=EPSILON, steps=3, batch=16)},
-    "central": {"privatise": fl.Gaussian(epsilon=EPSILON), "aggregate": BOUNDED},
+    "central": {"privatise": fl.CentralDP(epsilon=EPSILON), "aggregate": BOUNDED},
     "adaptive": {"privatise": fl.AdaptiveClip(epsilon=EPSILON), "aggregate": BOUNDED},
-    "distributed": {"privatise": fl.DiscreteGaussian(epsilon=EPSILON), "aggregate": BOUNDED, "encode": "secure_sum"}}
+    "distributed": {"privatise": fl.DistributedDP(epsilon=EPSILON), "aggregate": BOUNDED,
+                    "encode": "secure_aggregation"}}
 # When each mitigation releases its statistic, written down here so that no test takes it from the accountant.
 TIMES = {"reweigh": "first", "fair_thresholds": "last", "fair_batch": "each", "worst_group": "each",
          **dict.fromkeys(("parity_prices", "parity_penalty", "steer", "afl", "qffl", "term", "fair_weights"), "each")}

@@ -9,7 +9,7 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.types import Memory, never
+from fedlab_widgets.core.types import PartState, never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin, prepare
@@ -57,7 +57,7 @@ def losses(world, w):
 
 def counts(part, found, shares=HALVES, mine=None):
     """What clients with these losses count beside their shares, and what is remembered."""
-    reply = part.reply(None, torch.tensor(found, dtype=torch.float64)[:, None], shares, mine or Memory())
+    reply = part.reply(None, torch.tensor(found, dtype=torch.float64)[:, None], shares, mine or PartState())
     return reply.factor.tolist(), reply.memory
 
 
@@ -74,7 +74,7 @@ def test_weights_climb_with_the_losses_and_stay_on_the_simplex():
     # (1/2, 1/2) + 0.2 (1, 0) = (0.7, 0.5), whose nearest point with sum 1 is (0.6, 0.4): factors 1.2 and 0.8. Once
     # more: (0.8, 0.4) gives (0.7, 0.3). With a loss of 9 the other counts nothing.
     part = fl.AFL(rate=0.2)
-    fresh = Memory({"factor": torch.ones(2, 1, dtype=torch.float64)})
+    fresh = PartState({"factor": torch.ones(2, 1, dtype=torch.float64)})
     first, mine = counts(part, [1, 0], mine=fresh)
     assert first == pytest.approx([1.2, 0.8])
     assert counts(part, [1, 0], mine=mine)[0] == pytest.approx([1.4, 0.6])
@@ -83,23 +83,23 @@ def test_weights_climb_with_the_losses_and_stay_on_the_simplex():
 
 def test_clients_that_are_away_keep_their_weight():
     """Two clients with factors 3/2 and 1/2 of a larger round are alone: they divide what they had, and no more."""
-    mine = Memory({"factor": torch.tensor([[1.5], [0.5]], dtype=torch.float64)})
+    mine = PartState({"factor": torch.tensor([[1.5], [0.5]], dtype=torch.float64)})
     factor, after = counts(fl.AFL(rate=0.5), [0, 0.5], mine=mine)   # (3/4, 1/4) + (0, 1/4) -> (5/8, 3/8)
     assert factor == pytest.approx([1.25, 0.75]) and after.own["factor"].flatten().tolist() == pytest.approx(factor)
-    nothing = Memory({"factor": torch.zeros(2, 1, dtype=torch.float64)})
+    nothing = PartState({"factor": torch.zeros(2, 1, dtype=torch.float64)})
     assert counts(fl.AFL(), [1, 1], mine=nothing)[0] == [1, 1]
 
 
 def test_a_power_counts_clients_by_their_loss():
     # 2^2 : 1^2 = 4/5 and 1/5. The step is shorter by 2 |u|^2 / (lr F): 1 and 2 a unit.
-    reply = fl.QFFL(q=2).reply(None, torch.tensor([[2.0], [1.0]]), HALVES, Memory())
+    reply = fl.QFFL(q=2).reply(None, torch.tensor([[2.0], [1.0]]), HALVES, PartState())
     assert reply.factor.tolist() == pytest.approx([1.6, 0.4])
     assert fl.QFFL(q=2).damping(torch.tensor([2.0, 1.0])).tolist() == [1, 2]
 
 
 def test_a_client_without_rows_counts_nothing():
     for part in (fl.TERM(), fl.QFFL(), fl.AFL()):
-        mine = Memory({"factor": torch.ones(2, 1, dtype=torch.float64)})
+        mine = PartState({"factor": torch.ones(2, 1, dtype=torch.float64)})
         assert counts(part, [1, 0], torch.tensor([1.0, 0]), mine)[0] == [1, 0]
         assert counts(part, [0, 0], torch.tensor([0.0, 0]), mine)[0] == [1, 1]
 
@@ -141,7 +141,7 @@ def test_a_round_of_q_fedavg_is_that_of_the_paper():
     start = somewhere(p).model
     total, h = 0, 0
     for i, loss in enumerate(losses(p.world, start)):
-        alone = one_round(plan(schedule=fl.Lockstep(clients=(i,)), **many)).model
+        alone = one_round(plan(schedule=fl.Synchronous(clients=(i,)), **many)).model
         change = L * (start - alone)
         total = total + loss**q * change
         h = h + q * loss**(q - 1) * change.square().sum() + L * loss**q
@@ -183,7 +183,7 @@ ALL = {"q-fedavg": {"fairness": fl.QFFL()}, "afl": {"fairness": fl.AFL()}, "term
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ALL)
 def test_it_goes_with_top_k_fedprox_and_clients_that_drop_out(name):
-    others = {"encode": fl.TopK(fraction=0.5), "schedule": fl.Lockstep(dropout=0.3),
+    others = {"encode": fl.TopK(fraction=0.5), "schedule": fl.Synchronous(dropout=0.3),
               "local": fl.SGD(lr=0.1, steps=3, batch=8, correct=(fl.Proximal(mu=0.1),))}
     with_, without = (plan(**others, **fields) for fields in (ALL[name], {}))
     state, plain = somewhere(with_), somewhere(without)
@@ -203,17 +203,17 @@ def test_figures_travel_only_where_the_server_weighs():
 
 
 def test_propfair_goes_with_secure_sums_and_central_privacy():
-    p = plan(fl.PropFair(), encode=fl.SecureSum())
+    p = plan(fl.PropFair(), encode=fl.SecureAggregation())
     assert torch.allclose(one_round(p).model, one_round(plan(fl.PropFair())).model, atol=1e-5)
-    assert plan(fl.PropFair(), privatise=fl.Gaussian(noise_multiplier=1.0),
+    assert plan(fl.PropFair(), privatise=fl.CentralDP(noise_multiplier=1.0),
                 aggregate=fl.Mean(weights="uniform", denominator="expected")).ledger is not None
 
 
 REFUSED = {
     "ignores weights": lambda: plan(fl.TERM(), aggregate=fl.Median()),
-    "hides individual clients": lambda: plan(fl.AFL(), encode=fl.SecureSum()),
-    "needs individual updates": lambda: plan(aggregate=fl.FedMGDA(), encode=fl.SecureSum()),
-    "epsilon would not hold": lambda: plan(fl.QFFL(), privatise=fl.Gaussian(noise_multiplier=1.0),
+    "hides individual clients": lambda: plan(fl.AFL(), encode=fl.SecureAggregation()),
+    "needs individual updates": lambda: plan(aggregate=fl.FedMGDA(), encode=fl.SecureAggregation()),
+    "epsilon would not hold": lambda: plan(fl.QFFL(), privatise=fl.CentralDP(noise_multiplier=1.0),
                                            aggregate=fl.Mean(weights="uniform", denominator="expected")),
     "set local to 'sgd'": lambda: plan(fl.QFFL(), local=fl.AdamW()),
     "without normalise_steps": lambda: plan(fl.QFFL(), local=fl.SGD(correct=(fl.NormaliseSteps(),))),

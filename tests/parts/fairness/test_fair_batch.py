@@ -64,7 +64,7 @@ REFUSED = {
 @pytest.mark.parametrize("part", [fl.FairBatch(), fl.FairThresholds()])
 @pytest.mark.parametrize("words", REFUSED)
 def test_what_cannot_be_compared_is_refused_before_the_run(words, part):
-    with pytest.raises(fl.BadInput, match=f"fairness = {part.name} {words}"):
+    with pytest.raises(fl.BadInput, match=f"fairness = {type(part).__name__} {words}"):
         plan(part, task=people(**REFUSED[words]))
 
 

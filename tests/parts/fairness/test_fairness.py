@@ -231,7 +231,7 @@ REFUSED = {
     "has 3": lambda: plan(fl.FairWeights(), task=rows(groups=3)),
     "favourable label": lambda: plan(fl.FairWeights(), task=rows(named=False)),
     "ignores weights": lambda: plan(fl.FairWeights(), aggregate=fl.Median()),
-    "epsilon would not hold": lambda: plan(fl.Steer(), privatise=fl.Gaussian(noise_multiplier=1.0),
+    "epsilon would not hold": lambda: plan(fl.Steer(), privatise=fl.CentralDP(noise_multiplier=1.0),
                                            aggregate=fl.Mean(weights="uniform", denominator="expected")),
     "twice": lambda: plan(fl.Steer(), fl.Steer(unique=1)),
     "fairness.0.unique = -1": lambda: fl.Experiment(fairness=({"part": "steer", "unique": -1},)),
@@ -245,6 +245,6 @@ def test_what_cannot_work_is_refused_before_the_run(words):
 
 
 def test_what_never_leaves_the_client_goes_with_central_privacy():
-    p = plan(fl.Reweigh(scope="local"), privatise=fl.Gaussian(noise_multiplier=1.0),
+    p = plan(fl.Reweigh(scope="local"), privatise=fl.CentralDP(noise_multiplier=1.0),
              aggregate=fl.Mean(weights="uniform", denominator="expected"))
     assert p.ledger is not None and questions(p) == (0, 0)

@@ -82,7 +82,7 @@ def multipliers():
 
 
 def check_epsilon_after_a_resume(mechanism, fairness, multipliers, folder):
-    e = experiment(mechanism, fairness, schedule=fl.Lockstep(sampler=fl.Poisson(q=RATE)))
+    e = experiment(mechanism, fairness, schedule=fl.Synchronous(sampler=fl.PoissonSampler(q=RATE)))
     with drawn() as releases:
         done = resumed(e, folder)
     plan, others = planned(e), tuple(z for _, z, _ in releases)
@@ -126,7 +126,7 @@ def test_epsilon_of_every_pair(mechanism, fairness, multipliers, tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("mechanism", ["central", "distributed"])
 def test_a_fixed_cohort_doubles_the_sensitivity_of_all_statistics(mechanism):
-    e = experiment(mechanism, ("reweigh", "fair_batch"), schedule=fl.Lockstep(sampler=fl.Fixed(m=3)),
+    e = experiment(mechanism, ("reweigh", "fair_batch"), schedule=fl.Synchronous(sampler=fl.UniformSampler(m=3)),
                    **{"privatise.noise_multiplier": 6.0})
     with drawn() as releases:
         run(plan := planned(e), 1)
@@ -142,7 +142,7 @@ def test_a_fixed_cohort_doubles_the_sensitivity_of_all_statistics(mechanism):
 
 @pytest.mark.slow
 def test_under_central_dp_an_empty_round_releases_noise_too():
-    e = experiment("central", "fair_batch", schedule=fl.Lockstep(sampler=fl.Poisson(q=0.01)),
+    e = experiment("central", "fair_batch", schedule=fl.Synchronous(sampler=fl.PoissonSampler(q=0.01)),
                    **{"privatise.noise_multiplier": 5.0})
     with drawn() as releases:
         state = run(planned(e), ROUNDS)[0]

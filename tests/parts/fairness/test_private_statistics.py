@@ -68,7 +68,7 @@ def test_a_users_mitigation_keeps_the_contracts():
 
 def test_a_statistic_of_the_last_round_is_not_released_again(tmp_path):
     class Afterwards(fl.Fairness):
-        decides = True
+        post_processes = True
 
         def declare_statistic(self, unit):
             return fl.Statistic(count)
@@ -152,11 +152,11 @@ def test_a_subclass_does_not_inherit_the_declaration_of_what_it_replaces():
 @pytest.mark.slow
 @pytest.mark.parametrize("mechanism, fairness, changes", [
     ("central", "steer", {}), ("central", "term", {}), ("central", fl.FairThresholds(scope="both"), {}),
-    ("", "reweigh", {"privatise": "local_noise"}), ("central", "reweigh", {"privatise": "correlated_noise"}),
+    ("", "reweigh", {"privatise": "local_dp"}), ("central", "reweigh", {"privatise": "correlated_noise"}),
     ("central", "reweigh", {"local": "private_sgd"}), ("central", "parity_penalty", {"local": "private_sgd"}),
     ("dp-sgd", "prop_fair", {}), ("dp-sgd", "fair_thresholds", {"personalise": "fine_tune"}),
     ("dp-sgd", fl.FairThresholds(epsilon=1), {}), ("dp-sgd", "reweigh", {"net": ["logistic", "mlp"]}),
-    ("central", "fair_batch", {"schedule.sampler": fl.Poisson(q=0.5, cap=4)})])
+    ("central", "fair_batch", {"schedule.sampler": fl.PoissonSampler(q=0.5, cap=4)})])
 def test_what_no_accountant_covers_is_refused(mechanism, fairness, changes):
     without = experiment(mechanism, (), **changes)
     with pytest.raises(fl.BadInput):
@@ -180,7 +180,8 @@ def test_dp_sgd_accepts_every_aggregator_that_a_mitigation_does():
 @pytest.mark.slow
 @pytest.mark.parametrize("mechanism, fairness", [*PAIRS, ("", "fair_batch"), ("", "fair_thresholds")])
 def test_the_forecast_counts_the_bytes_that_are_sent(mechanism, fairness):
-    plan, sent = planned(experiment(mechanism, fairness, **({} if mechanism else {"encode": "secure_sum"}))), Counter()
+    plan, sent = planned(experiment(mechanism, fairness,
+                                    **({} if mechanism else {"encode": "secure_aggregation"}))), Counter()
     for event in run(plan, ROUNDS)[1]:
         for sizes in event.get("bytes_by_kind", {}).values():
             sent.update(sizes)
@@ -190,7 +191,7 @@ def test_the_forecast_counts_the_bytes_that_are_sent(mechanism, fairness):
 @pytest.mark.slow
 @pytest.mark.parametrize("fairness", ["reweigh", "fair_thresholds", "fair_batch"])
 def test_masks_hide_the_statistics_and_change_no_result(fairness):
-    e = experiment("", fairness, encode="secure_sum")
+    e = experiment("", fairness, encode="secure_aggregation")
     plan = planned(e)
     masked, clear = (run(each, ROUNDS)[0] for each in (plan, replace(plan, world=replace(plan.world, releases=()))))
     assert fl.Protection.SECURE_AGGREGATION in plan.pipeline.messages[f"{fairness} statistics"].protection
@@ -281,8 +282,8 @@ def test_private_thresholds_close_the_gap_under_the_median(tmp_path):
 @pytest.mark.release
 def test_the_manuals_table_of_pairs_on_adult(tmp_path):
     many = {"partition": fl.ByGroup(clients=500), "aggregate": BOUNDED}
-    settings = {"none": {}, "dp-sgd": {"local": fl.PrivateSGD()}, "central": many | {"privatise": fl.Gaussian()},
-                "distributed": many | {"privatise": fl.DiscreteGaussian(), "encode": fl.SecureSum()}}
+    settings = {"none": {}, "dp-sgd": {"local": fl.PrivateSGD()}, "central": many | {"privatise": fl.CentralDP()},
+                "distributed": many | {"privatise": fl.DistributedDP(), "encode": fl.SecureAggregation()}}
     names = [(), "reweigh", "fair_thresholds", "fair_batch", "parity_prices", "steer", "afl", "qffl", "term"]
     accuracy, gap = {}, {}
     for setting, fields in settings.items():
@@ -299,7 +300,7 @@ def test_the_manuals_table_of_pairs_on_adult(tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["reweigh", "fair_thresholds", "parity_prices"])
 def test_with_shared_noise_the_total_of_a_statistic_has_the_noise_of_one_client(name):
-    e = experiment("", name, local=fl.SGD().private(epsilon=2, shared_by=6), encode="secure_sum")
+    e = experiment("", name, local=fl.SGD().private(epsilon=2, shared_by=6), encode="secure_aggregation")
     with drawn() as releases:
         fl.run(e, progress=False)
     plan = planned(e)

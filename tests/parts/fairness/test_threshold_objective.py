@@ -6,7 +6,6 @@ import torch
 from sklearn import metrics
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.revisions import Change
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.parts.fairness.threshold_objective import Objective
 
@@ -58,7 +57,6 @@ def test_a_group_without_positives_keeps_its_predictions(tmp_path):
     assert (np.bincount(GROUP, changed) > 0).tolist() == [False, True, True]
 
 
-def test_an_earlier_run_resumes_with_plain_accuracy():
-    e, change = experiment(loss=WEIGHTED), Change.THRESHOLD_OBJECTIVE
-    assert Objective.of(world_of(e, torch.device("cpu"), change.previous_revision)) is None
+def test_the_objective_has_the_weights_of_the_loss():
+    e = experiment(loss=WEIGHTED)
     assert Objective.of(world_of(e, torch.device("cpu"))).weights.tolist() == pytest.approx([10 / 19, 10])

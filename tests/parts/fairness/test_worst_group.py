@@ -46,7 +46,7 @@ def test_projection_is_the_nearest_point():
 
 def test_more_labels_will_do_and_one_group_will_not():
     plan(fl.WorstGroup(), task=people(labels=3))
-    with pytest.raises(fl.BadInput, match="fairness = worst_group compares groups, but task = .* has one"):
+    with pytest.raises(fl.BadInput, match="fairness = WorstGroup compares groups, but task = .* has one"):
         plan(fl.WorstGroup(), task=people(groups=1))
 
 

@@ -11,19 +11,20 @@ from torch.nn.functional import cross_entropy
 
 import fedlab_widgets as fl
 from fedlab_widgets.contrib.streaming_diloco.fragments import fragment_tensors, layer_names, sent_columns
-from fedlab_widgets.core.layout import Columns, Layout
+from fedlab_widgets.core.layout import Coordinates, Layout
 from fedlab_widgets.core.threads import one_thread
-from fedlab_widgets.core.types import Block, Cohort, Memory, Space, never
+from fedlab_widgets.core.types import Block, Cohort, PartState, UpdateLayout, never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.communication.transfers import update_bytes
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.distribute import Changes
 from fedlab_widgets.parts.encode import Float4
+from fedlab_widgets.parts.encode.base import encoded_bytes
 from fedlab_widgets.parts.local import AdamW, Streaming
 
 pytestmark = pytest.mark.slow
-NESTEROV = fl.Momentum(lr=0.7, beta=0.9, nesterov=True)
+NESTEROV = fl.ServerMomentum(lr=0.7, beta=0.9, nesterov=True)
 BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(6, 5)), partition=fl.IID(clients=2),
                      local=AdamW(steps=2, keep=True),
                      aggregate=fl.Mean(weights="uniform"), server=NESTEROV, rounds=4, precision="float64")
@@ -81,7 +82,7 @@ def test_decay_is_apart_from_the_gradient_and_who_rests_stays():
 
 @pytest.mark.parametrize("clip", [None, 0.5])
 def test_it_is_torch_optim_adamw_over_rounds(clip):
-    plan = plan_of(BASE, partition=fl.IID(clients=1), server=fl.Apply(), rounds=3,
+    plan = plan_of(BASE, partition=fl.IID(clients=1), server=fl.ServerSGD(), rounds=3,
                    local=AdamW(steps=5, batch=None, lr=0.02, weight_decay=0.1, clip=clip, keep=True))
     world, net = plan.world, copy.deepcopy(plan.world.net).double()
     optimiser = torch.optim.AdamW(net.parameters(), lr=0.02, weight_decay=0.1)
@@ -103,7 +104,7 @@ def test_moments_that_are_not_kept_make_every_rounds_first_step_a_sign():
     found, _ = states(plan)
     assert not found[-1].memory["local"].own
     start = found[2].model.expand(2, -1)
-    way = trained(plan, plan.experiment.local, start, Memory(), 3).end - start
+    way = trained(plan, plan.experiment.local, start, PartState(), 3).end - start
     steps = plan.world.layout.real.take(way).abs()
     moved = (steps - 0.01).abs() < 1e-12
     assert bool((moved | (steps == 0)).all()) and bool(moved.any())   # a pixel that is always empty has no gradient
@@ -119,8 +120,8 @@ def test_moments_that_are_not_kept_make_every_rounds_first_step_a_sign():
 def test_the_outer_step_by_hand():
     """d = 1, then 2. u = 1, way 1 + 0.9 = 1.9, model 0.7 x 1.9 = 1.33. u = 0.9 + 2 = 2.9, way 2 + 2.61 = 4.61, model
     1.33 + 3.227."""
-    world = SimpleNamespace(sent=Columns(((0, 1),), 1))
-    model, memory = torch.zeros(1).double(), Memory(shared={"u": torch.zeros(1).double()})
+    world = SimpleNamespace(sent=Coordinates(((0, 1),), 1))
+    model, memory = torch.zeros(1).double(), PartState(shared={"u": torch.zeros(1).double()})
     for d, due in ((1.0, 1.33), (2.0, 4.557)):
         value = {"update": torch.tensor([d]).double()}
         model, memory = NESTEROV.step(world, SimpleNamespace(model=model), value, memory)
@@ -179,7 +180,7 @@ def test_a_merge_by_hand_and_the_base_of_what_is_sent(overlap):
     made = trained(plan, local, start, mine, 2)
     assert first.take(made.end).unique().tolist() == [1.5] and second.take(made.end).unique().tolist() == [3]
     assert torch.equal(made.end, made.own["w"])
-    again = trained(plan, local, start, Memory(made.own), 3)
+    again = trained(plan, local, start, PartState(made.own), 3)
     sent = local.travels(world, replace(begin(plan), round=2)).take(world.sent.take(again.end - start))
     assert sent.unique().tolist() == [0.5]
 
@@ -230,12 +231,13 @@ def test_a_client_without_rows_says_nothing():
 
 def test_what_does_not_fit_is_refused_in_a_sentence():
     for changes, words in (({"local.overlap": 4}, "local.overlap = 4"),
-                           ({"schedule": fl.Lockstep(dropout=0.1)}, "every client in every round"),
-                           ({"schedule": fl.Lockstep(sampler=fl.Fixed(m=1))}, "every client in every round"),
-                           ({"distribute": fl.KeepLayers(layers=("5.*",))}, "the global model")):
+                           ({"schedule": fl.Synchronous(dropout=0.1)}, "every client in every round"),
+                           ({"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=1))},
+                            "every client in every round"),
+                           ({"distribute": fl.LocalLayers(layers=("5.*",))}, "the global model")):
         with pytest.raises(fl.BadInput, match=words):
             STREAMING.changed(**changes)
-    with pytest.raises(fl.BadInput, match="local.fragments = 4 is more than the 3 layers of net = mlp"):
+    with pytest.raises(fl.BadInput, match="local.fragments = 4 is more than the 3 layers of net = MLP"):
         plan_of(STREAMING, **{"local.fragments": 4})
 
 
@@ -266,7 +268,7 @@ def test_the_recipes_peaks_and_totals():
 
     parallel, whole, streamed = map(each, map(fl.recipe, ("data-parallel", "diloco", "streaming-diloco")))
     assert set(parallel) == set(whole) == {4 * 30_851} and sum(parallel) == 30 * sum(whole)
-    plain = each(fl.recipe("streaming-diloco").changed(encode=fl.Update()))
+    plain = each(fl.recipe("streaming-diloco").changed(encode=fl.Uncompressed()))
     assert plain[:3] == [4 * 13_728, 4 * 2_208, 4 * 14_915] and max(plain[:-1]) <= 0.55 * whole[0]
     assert streamed[2] == 7_458 + 2 * 234 + 4 and sum(parallel) > 200 * sum(streamed)
 
@@ -275,8 +277,8 @@ def test_the_recipes_peaks_and_totals():
 
 def coded(part, rows, width=None):
     rows = torch.as_tensor(rows)
-    space = Space((Block("update", rows.shape[1]),))
-    arrays, _ = part.encode(rows, space, torch.arange(len(rows)), Memory())
+    space = UpdateLayout((Block("update", rows.shape[1]),))
+    arrays, _ = part.encode(rows, space, torch.arange(len(rows)), PartState())
     return arrays, part.decode(arrays, space)
 
 
@@ -287,7 +289,7 @@ def test_a_block_by_hand():
     assert arrays["codes"].tolist() == [[7 | 13 << 4, 1, 7 | (3 | 8) << 4]]
     assert arrays["scales"].tolist() == [[0x3F80, 0x3F00]] and arrays["largest"].tolist() == [[12]]
     assert back.tolist() == [[12, -6, 1, 0, 6, -1.5]]
-    assert Float4(block=4).price(Space((Block("update", 6),)), torch.float32) == 3 + 2 * 2 + 4
+    assert encoded_bytes(Float4(block=4), UpdateLayout((Block("update", 6),)), torch.float32) == 3 + 2 * 2 + 4
 
 
 def test_powers_of_two_by_hand():
@@ -325,7 +327,7 @@ def test_what_is_shown_of_fragments():
 
 
 def test_streaming_with_central_privacy_spends_on_one_fragment_a_round():
-    plan = plan_of(STREAMING, privatise=fl.Gaussian(noise_multiplier=1.0, clip=0.5, delta=1e-5),
+    plan = plan_of(STREAMING, privatise=fl.CentralDP(noise_multiplier=1.0, clip=0.5, delta=1e-5),
                    aggregate=fl.Mean(weights="uniform", denominator="expected"))
     found, events = states(plan)
     layout = plan.world.layout
@@ -338,6 +340,6 @@ def test_streaming_with_central_privacy_spends_on_one_fragment_a_round():
 @pytest.mark.release
 def test_floats_of_four_bits_cost_little_loss():
     e = BASE.changed(**{"net": fl.MLP(hidden=(32,)), "local": AdamW(steps=10, lr=3e-3, keep=True), "rounds": 8})
-    whole, short = (fl.run(e.changed(encode=c)).history for c in (fl.Update(), Float4()))
+    whole, short = (fl.run(e.changed(encode=c)).history for c in (fl.Uncompressed(), Float4()))
     assert short.loss.iloc[-1] < 1.05 * whole.loss.iloc[-1] and whole.loss.iloc[-1] < 0.6 * whole.loss.iloc[0]
     assert whole.bytes_up.sum() > 7 * short.bytes_up.sum()

@@ -34,13 +34,13 @@ def path(tmp_path_factory):
 def experiment(method, path, **changes):
     return fl.recipe(method).changed(**{
         "task": fl.from_texts(tiny_texts(60), tokenizer=path), "net": fl.HuggingFace(path=path), "rounds": 2,
-        "partition": fl.IID(clients=2), "schedule": fl.Lockstep(), "local.batch": 8,
+        "partition": fl.IID(clients=2), "schedule": fl.Synchronous(), "local.batch": 8,
         "evaluate": fl.Evaluation(every=2, readings=(fl.Accuracy(),)), **SETTINGS[method], **changes})
 
 
 def on_digits(method):
     return fl.recipe(method).changed(task=fl.Digits(), net=fl.MLP(hidden=(8, 8)), partition=fl.Dirichlet(clients=3),
-                                     schedule=fl.Lockstep(), precision="float64", evaluate=fl.Evaluation(),
+                                     schedule=fl.Synchronous(), precision="float64", evaluate=fl.Evaluation(),
                                      **{"local.count" if method == "one-byte" else "local.steps": 3})
 
 
@@ -90,7 +90,7 @@ def test_the_path_for_large_models_gives_the_same_weights(method, monkeypatch):
 
 @pytest.mark.parametrize("overlap", [0, 2])
 def test_streaming_with_torchs_optimiser_gives_the_same_weights(overlap):
-    e = on_digits("streaming-diloco").changed(encode=fl.Update(),
+    e = on_digits("streaming-diloco").changed(encode=fl.Uncompressed(),
                                               local=fl.Streaming(steps=3, overlap=overlap, mix=0.25, clip=0.1))
     stacked = plan_of(e)
     plain = prepare(e, stacked.world.as_plain("a test"))
@@ -104,11 +104,11 @@ def test_only_untrained_models_are_said_to_start_from_random_weights(path):
 
     austen = {"task": fl.Austen(context=8, stride=1000), "partition": fl.IID(clients=5)}
     texts = {"task": fl.from_texts(tiny_texts(), tokenizer=path), "partition": fl.IID(clients=5)}
-    assert warns(net=fl.MLP()) and warns(net=fl.Lora(of=fl.CharTransformer()), **austen)
+    assert warns(net=fl.MLP()) and warns(net=fl.LoRA(of=fl.CharTransformer()), **austen)
     assert not warns() and not warns(net=fl.AustenTransformer(), **austen)
     assert not warns(net=nn.Sequential(nn.Flatten(), nn.Linear(64, 10)))
     assert not warns(net=fl.HuggingFace(path=path), **texts)
-    assert not warns(net=fl.Lora(of=fl.HuggingFace(path=path)), **texts)
+    assert not warns(net=fl.LoRA(of=fl.HuggingFace(path=path)), **texts)
 
 
 @pytest.mark.release

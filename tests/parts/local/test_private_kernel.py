@@ -12,7 +12,7 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.core import kernels
-from fedlab_widgets.core.types import Interrupted, Memory
+from fedlab_widgets.core.types import Interrupted, PartState
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.local import poisson_batches, private_loop
@@ -69,7 +69,7 @@ def private_round(changes, table=None, stop=lambda: False, **shards):
     state = begin(prepare(e, world))
     world = replace(world, shards=replace(world.shards, **shards))
     cohort = e.schedule.next(world, state)[0]
-    one = private_loop.PrivateRound(e.local, world, state.model.expand(len(cohort), -1), cohort, Memory(),
+    one = private_loop.PrivateRound(e.local, world, state.model.expand(len(cohort), -1), cohort, PartState(),
                                     world.keys("training", 1, cohort.ids), None, stop)
     if table is not None:
         one.table, one.weighted = table[one.order].to(one.w), True
@@ -84,8 +84,8 @@ CASES = {
     "empty batches": ({"local.batch": 1, "local.steps": 6}, {"steps"}),
     "several passes": ({"local.batch": 70, "local.steps": 1}, {"steps"}),
     "fedprox": ({"local.correct": fl.Proximal(mu=0.5)}, {"steps"}),
-    "scaffold": ({"method": fl.Scaffold()}, {"steps"}),
-    "poisoned": ({"attack": fl.LabelFlip(liars=(2,))}, {"clipped_sum"}),
+    "scaffold": ({"method": fl.SCAFFOLD()}, {"steps"}),
+    "poisoned": ({"attack": fl.LabelFlip(malicious=(2,))}, {"clipped_sum"}),
     "weights and penalty": ({"fairness": (ByCell(), SmallLogits())}, {"clipped_sum"}),
     "unsupported": ({"net": no_last_bias}, set()),
 }
@@ -165,9 +165,3 @@ def test_the_seed_does_not_reproduce_a_real_site(called, monkeypatch, changes):
 def test_a_long_round_can_be_stopped():
     with pytest.raises(Interrupted):
         private_round({"local.steps": 100}, stop=iter([False, True]).__next__).train()
-
-
-def test_a_stored_run_keeps_its_batches_and_its_arithmetic(called):
-    e = experiment({})
-    model = run(prepare(e, world_of(e, torch.device("cpu"), revision=6)), 2)[0].model
-    assert not called and float(model.sum()) == pytest.approx(-1.503361, abs=1e-5)   # as revision 6 computed it

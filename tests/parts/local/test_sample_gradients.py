@@ -11,7 +11,6 @@ from torch.nn.utils.rnn import pad_sequence
 from torch.utils.data import DataLoader
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.revisions import REVISION, Change
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.core.fast import sample_masks
 from fedlab_widgets.core.user_code.module_copy import copy_module
@@ -68,8 +67,8 @@ def experiment(net, loss=None, unit="sample", x=None, **changes):
     return fl.Experiment(task=task, net=net, local=local, rounds=1, precision="float64").changed(**changes)
 
 
-def step(e, executor=None, device="cpu", revision=REVISION):
-    plan, executor = ready(e, executor, device, revision=revision)
+def step(e, executor=None, device="cpu"):
+    plan, executor = ready(e, executor, device)
     end = run(plan, e.rounds, executor=executor)[0].model
     return plan.world.layout.real.take(begin(plan).model - end).cpu()
 
@@ -228,14 +227,6 @@ def test_each_sample_has_its_own_dropout_mask():
 def test_other_random_layers_do_not_depend_on_the_chunk():
     e = experiment(mlp(nn.AlphaDropout(0.3)))
     assert torch.equal(step(e, fl.Stacked(chunk=1)), step(e, fl.Stacked(chunk=2)))
-
-
-@pytest.mark.slow
-def test_earlier_runs_keep_the_masks_of_a_loop(chunks):
-    e = experiment(mlp(nn.ReLU(), nn.Dropout(0.5)))
-    revision = Change.SAMPLE_GRADIENTS.previous_revision
-    torch.testing.assert_close(step(e, revision=revision), step(e, fl.OneByOne(plain=True), revision=revision))
-    assert not chunks
 
 
 @pytest.mark.parametrize("changes", [{}, {"method": Unchanged()}], ids=["task", "method"])

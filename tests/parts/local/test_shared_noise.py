@@ -37,8 +37,8 @@ def hospitals(x, unit="sample", loss=None, schedule=None, rounds=1, **privacy):
     model = nn.Linear(x.shape[1], 2, bias=False)
     nn.init.zeros_(model.weight)
     local = fl.SGD(lr=RATE).private(clip=CLIP, unit=unit, **privacy)
-    e = fl.Experiment(task=task, net=model, local=local, schedule=schedule or fl.Lockstep(), rounds=rounds)
-    return e.changed(encode=fl.SecureSum(), seed=4)  # with this seed, a client drops out of the first round
+    e = fl.Experiment(task=task, net=model, local=local, schedule=schedule or fl.Synchronous(), rounds=rounds)
+    return e.changed(encode=fl.SecureAggregation(), seed=4)  # with this seed, a client drops out of the first round
 
 
 def zeros(features):
@@ -62,8 +62,8 @@ SETTINGS = {
     "persons": {"unit": "person"},
     "class weights": {"loss": CLASS_WEIGHTS},
     "persons with class weights": {"unit": "person", "loss": CLASS_WEIGHTS},
-    "sampling": {"schedule": fl.Lockstep(sampler=fl.Fixed(m=4))},
-    "dropouts": {"unit": "person", "schedule": fl.Lockstep(dropout=0.3)},
+    "sampling": {"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=4))},
+    "dropouts": {"unit": "person", "schedule": fl.Synchronous(dropout=0.3)},
 }
 
 
@@ -93,9 +93,9 @@ def test_the_sum_has_one_share_of_the_noise_for_each_client(name, secret_noise):
     assert total.std() == pytest.approx(expected, rel=0.04)  # eight standard errors; a share is a tenth or more
 
 
-@pytest.mark.parametrize("encode", [fl.SecureSum(), "update"])
+@pytest.mark.parametrize("encode", [fl.SecureAggregation(), "uncompressed"])
 def test_a_sum_of_too_few_updates_is_neither_opened_nor_applied(encode, monkeypatch):
-    e = hospitals(zeros(3), schedule=fl.Lockstep(dropout=0.15), rounds=12, shared_by=5, epsilon=3)
+    e = hospitals(zeros(3), schedule=fl.Synchronous(dropout=0.15), rounds=12, shared_by=5, epsilon=3)
     opened, unmask = set(), Session.opened
 
     def spy(session, total, ids):
@@ -117,9 +117,11 @@ def exact_epsilon(multiplier, rounds):
     return accountant.compute_epsilon(1e-5, [rounds])[1]
 
 
-@pytest.mark.parametrize("sampler, others", [pytest.param("full", 4, marks=pytest.mark.slow), (fl.Fixed(m=4), 3)])
+@pytest.mark.parametrize(
+    "sampler, others", [pytest.param("all_clients", 4, marks=pytest.mark.slow), (fl.UniformSampler(m=4), 3)]
+)
 def test_every_stated_epsilon_is_that_of_an_independent_accountant(sampler, others):
-    e = hospitals(zeros(3), schedule=fl.Lockstep(sampler=sampler), rounds=10, shared_by="auto", epsilon=2)
+    e = hospitals(zeros(3), schedule=fl.Synchronous(sampler=sampler), rounds=10, shared_by="auto", epsilon=2)
     run = fl.run(e, progress=False)
     report, shares = run.privacy_report(), others + 1
     (multiplier,) = set(report.by_client().noise_multiplier)
@@ -135,11 +137,11 @@ def test_every_stated_epsilon_is_that_of_an_independent_accountant(sampler, othe
 @pytest.fixture(scope="module")
 def shared():
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10))
-    return e.changed(local=e.local.private(epsilon=3, shared_by=10), encode=fl.SecureSum())
+    return e.changed(local=e.local.private(epsilon=3, shared_by=10), encode=fl.SecureAggregation())
 
 
 def test_without_a_secure_sum_the_updates_are_only_partly_covered(shared):
-    masked, plain = (fl.privacy_report(e) for e in (shared, shared.changed(encode="update")))
+    masked, plain = (fl.privacy_report(e) for e in (shared, shared.changed(encode="uncompressed")))
     assert (masked["update"].covered, plain["update"].covered) == ("yes", "partly")
     assert len(masked.guarantees[0].epsilon_against) == len(plain.guarantees[0].epsilon_against) + 1
 
@@ -157,7 +159,7 @@ def test_without_a_secure_sum_the_updates_are_only_partly_covered(shared):
         {"aggregate.weights": "uniform"},
         {"encode": "top_k"},
         {"attack": "sign_flip"},
-        {"privatise": "local_noise"},
+        {"privatise": "local_dp"},
         {"method": fl.FedBuff()},
         {"method": fl.FedPer()},
         {"method": fl.FairFed()},
@@ -165,20 +167,24 @@ def test_without_a_secure_sum_the_updates_are_only_partly_covered(shared):
     ids=str,
 )
 def test_what_breaks_the_argument_is_refused_and_runs_with_own_noise(shared, changes):
-    unmasked = shared.changed(encode="update", task=fl.Adult(), partition=fl.IID(clients=10))
+    unmasked = shared.changed(encode="uncompressed", task=fl.Adult(), partition=fl.IID(clients=10))
     with pytest.raises(fl.BadInput, match="shared_by"):
         unmasked.changed(**changes)
     unmasked.changed(**{"local.shared_by": None}).changed(**changes)
 
 
-@pytest.mark.parametrize("changes", [{"local.shared_by": 11}, {"schedule.sampler": fl.Fixed(m=9)}, {"local.lr": 1e-7}])
+@pytest.mark.parametrize(
+    "changes", [{"local.shared_by": 11}, {"schedule.sampler": fl.UniformSampler(m=9)}, {"local.lr": 1e-7}]
+)
 def test_too_few_clients_and_a_coarse_grid_are_refused_before_training(shared, changes):
     with pytest.raises(fl.BadInput, match="shared_by|encode.fraction"):
         fl.run(shared.changed(**changes))
 
 
 def test_the_centralised_baseline_adds_all_the_noise():
-    e = hospitals(zeros(10_000), shared_by=5, noise_multiplier=2).changed(encode="update", method=fl.Centralised())
+    e = hospitals(zeros(10_000), shared_by=5, noise_multiplier=2).changed(
+        encode="uncompressed", method=fl.Centralised()
+    )
     (weights,) = fl.run(e, progress=False).model().parameters()
     assert weights.std().item() * SIZES.sum() / RATE == pytest.approx(2 * CLIP, rel=0.04)
 
@@ -208,13 +214,13 @@ def test_the_audit_catches_one_missing_share_of_ten(shared, monkeypatch):
         return noise(local, world, sizes) * (torch.arange(len(sizes)) > 0)
 
     monkeypatch.setattr(PrivateSGD, "_noise", without_first_share)
-    assert fl.audit_privacy(e.changed(encode="update")).verdict == "contradicted"
+    assert fl.audit_privacy(e.changed(encode="uncompressed")).verdict == "contradicted"
 
 
 def test_central_dp_brings_its_mean():
-    e = fl.Experiment(privatise=fl.Gaussian())
+    e = fl.Experiment(privatise=fl.CentralDP())
     assert e.aggregate == fl.Mean(weights="uniform", denominator="expected")
-    assert fl.Experiment().changed(privatise="gaussian") == e
+    assert fl.Experiment().changed(privatise="central_dp") == e
 
 
 def test_a_person_at_two_clients_is_refused_since_the_sum_would_move_twice_as_far():
@@ -229,20 +235,20 @@ def test_a_person_at_two_clients_is_refused_since_the_sum_would_move_twice_as_fa
 
 @pytest.mark.parametrize(
     "schedule, expected",
-    [(fl.Lockstep(), 10), (fl.Lockstep(sampler=fl.Fixed(m=4)), 4), (fl.Lockstep(dropout=0.2), 6)],
+    [(fl.Synchronous(), 10), (fl.Synchronous(sampler=fl.UniformSampler(m=4)), 4), (fl.Synchronous(dropout=0.2), 6)],
 )
 def test_automatic_shares_count_the_clients_of_nineteen_rounds_in_twenty(shared, schedule, expected):
     assert shared.changed(**{"local.shared_by": "auto"}).changed(schedule=schedule).local.shared_by == expected
 
 
 def test_automatic_shares_are_not_below_the_threshold_of_a_secure_sum(shared):
-    e = shared.changed(**{"local.shared_by": "auto"}, schedule=fl.Lockstep(dropout=0.5))
-    assert (e.local.shared_by, e.changed(encode="update").local.shared_by) == (6, 2)
+    e = shared.changed(**{"local.shared_by": "auto"}, schedule=fl.Synchronous(dropout=0.5))
+    assert (e.local.shared_by, e.changed(encode="uncompressed").local.shared_by) == (6, 2)
 
 
 def test_the_automatic_values_follow_the_method(shared):
     e = shared.changed(**{"local.shared_by": "auto", "local.epsilon": 1})
-    for with_momentum in (e.changed(method=fl.FedAvgM()), e.changed(server=fl.Momentum(beta=0.9))):
+    for with_momentum in (e.changed(method=fl.FedAvgM()), e.changed(server=fl.ServerMomentum(beta=0.9))):
         assert with_momentum.local.lr == pytest.approx(e.local.lr / 10)
     assert e.changed(method=fl.LocalOnly()).local.batch == 32
     assert e.changed(method=fl.Centralised()).local.shared_by == 1
@@ -251,14 +257,14 @@ def test_the_automatic_values_follow_the_method(shared):
 @pytest.mark.parametrize("shared_by, factor", [("auto", 5), (None, 5**0.5)])
 def test_the_automatic_rate_counts_only_the_clients_that_may_take_part(shared, shared_by, factor):
     e = shared.changed(**{"local.shared_by": shared_by, "local.epsilon": 1})
-    assert e.changed(schedule=fl.Lockstep(clients=[0, 1])).local.lr == pytest.approx(e.local.lr / factor, rel=0.05)
+    assert e.changed(schedule=fl.Synchronous(clients=[0, 1])).local.lr == pytest.approx(e.local.lr / factor, rel=0.05)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("clients, is_too_high", [(None, False), ([2, 3], False), ([0, 4], True)])
 def test_an_automatic_rate_that_small_clients_cannot_bear_is_corrected_in_a_warning(clients, is_too_high):
-    e = hospitals(zeros(2500), schedule=fl.Lockstep(clients=clients), rounds=5, shared_by="auto", epsilon=1)
-    e = e.changed(encode="update", **{"local.lr": "auto"})
+    e = hospitals(zeros(2500), schedule=fl.Synchronous(clients=clients), rounds=5, shared_by="auto", epsilon=1)
+    e = e.changed(encode="uncompressed", **{"local.lr": "auto"})
     _, plan = examined(e)
     remarks = [each for each in e.local.remarks(plan) if getattr(each, "paths", ()) == ("local.lr",)]
     assert len(remarks) == is_too_high

@@ -44,8 +44,8 @@ def experiment(loss, net, **settings):
     (POSITIVE, cnn(1), {"local": fl.Adam()}, True),
     (nn.CrossEntropyLoss(WEIGHTS, label_smoothing=0.1), mlp(2), {}, False),
     (nn.CrossEntropyLoss(torch.tensor([1.0, 0.0])), mlp(2, 0.3), {}, False),
-    (CLASSES, mlp(2), {"attack": fl.LabelFlip(liars=0.4)}, False),
-    pytest.param(CLASSES, mlp(2), {"method": fl.Scaffold()}, True, marks=pytest.mark.release),
+    (CLASSES, mlp(2), {"attack": fl.LabelFlip(malicious=0.4)}, False),
+    pytest.param(CLASSES, mlp(2), {"method": fl.SCAFFOLD()}, True, marks=pytest.mark.release),
     pytest.param(None, mlp(1), {}, True, marks=pytest.mark.release),
     pytest.param(CLASSES, mlp(2), {"method": fl.FedRep()}, False, marks=pytest.mark.release),
 ])
@@ -60,9 +60,8 @@ def test_equals_plain_pytorch(loss, net, settings, fast):
     torch.testing.assert_close(*found, rtol=1e-10, atol=1e-12)
 
 
-def test_needs_no_autograd_except_in_runs_of_earlier_revisions(monkeypatch):
+def test_needs_no_autograd(monkeypatch):
     e = experiment(CLASSES, mlp(2))
-    assert ready(e, None, "cpu", revision=7)[0].world.unoptimised
     plan, executor = ready(e, None, "cpu")
     monkeypatch.delattr(torch.Tensor, "backward")
     assert executor.chunk > 1 and toy.run(plan, 1, executor=executor)[0].round == 1

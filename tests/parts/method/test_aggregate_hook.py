@@ -60,8 +60,8 @@ def test_hook_is_swept():
 
 @pytest.mark.parametrize("method", [Blending, BlendingProx])
 def test_hook_is_refused_where_a_function_is(method):
-    private = SETTING.changed(privatise=fl.Gaussian(), aggregate=fl.Mean(weights="uniform", denominator="expected"))
-    for setting in (private, SETTING.changed(encode=fl.SecureSum())):
+    private = SETTING.changed(privatise=fl.CentralDP(), aggregate=fl.Mean(weights="uniform", denominator="expected"))
+    for setting in (private, SETTING.changed(encode=fl.SecureAggregation())):
         for given in (method(), blend):
             with pytest.raises(fl.BadInput, match="aggregat"):
                 fl.run(setting.changed(method=given))
@@ -133,5 +133,5 @@ def test_helpers_and_settings_of_that_name_keep_their_results():
             assert trained(SETTING.changed(method=method())).equal(expected)
 
 
-def test_source_names_only_the_class():
+def test_our_names_only_the_class():
     assert fl.source(Blending()).endswith("method = Blending()\n")

@@ -138,7 +138,7 @@ def with_weights(weights):
     return model
 
 
-FULL, SAMPLED = {"batch": None, "epochs": 2}, {"schedule": fl.Lockstep(sampler=fl.Fixed(m=3))}
+FULL, SAMPLED = {"batch": None, "epochs": 2}, {"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=3))}
 
 
 def test_fedamp_equals_a_plain_loop_and_its_messages_are_counted(go, methods):
@@ -217,7 +217,7 @@ def test_messages_are_counted_in_a_round_without_an_update(go, how, norm):
         def after(self, server, replies):
             same(replies[0].model, server.previous, 0)
 
-    changes = {"distribute": fl.KeepLayers()} if how == "all layers local" else {}
+    changes = {"distribute": fl.LocalLayers()} if how == "all layers local" else {}
     run = go(Tells() if changes else Withholds(), net=net(norm), **changes)
     assert run.history.bytes_up.tolist() == [4 * 20] * 3
 

@@ -28,8 +28,8 @@ def test_a_mark_is_stored_only_if_there_is_one():
 @pytest.mark.filterwarnings("ignore:.*bypass the (codec|attack)")
 @pytest.mark.slow
 @pytest.mark.parametrize("changes, bypassed, by", [
-    ({}, 0, "send"), ({"encode": fl.TopK(fraction=0.1)}, 1, "ask"), ({"attack": fl.SignFlip(liars=(0,))}, 1, "ask"),
-    ({"encode": fl.TopK(fraction=0.1), "attack": fl.SignFlip(liars=(0,))}, 2, "send")])
+    ({}, 0, "send"), ({"encode": fl.TopK(fraction=0.1)}, 1, "ask"), ({"attack": fl.SignFlip(malicious=(0,))}, 1, "ask"),
+    ({"encode": fl.TopK(fraction=0.1), "attack": fl.SignFlip(malicious=(0,))}, 2, "send")])
 def test_late_messages_outside_a_codec_or_attack_are_marked_once_with_their_share(go, changes, bypassed, by):
     class Late(fl.Method):
         def train(self, model, loader, client):
@@ -51,7 +51,7 @@ def different(width):
     return nn.Sequential(nn.Linear(64, width), nn.Tanh(), nn.Linear(width, 10)).double()
 
 
-DIFFERENT = {"net": [different(5), different(7)], "distribute": fl.KeepLayers()}
+DIFFERENT = {"net": [different(5), different(7)], "distribute": fl.LocalLayers()}
 
 
 def check_own(model, client):
@@ -97,7 +97,7 @@ def test_every_hook_gets_the_clients_own_architecture(go):
             same(run.model(client=client), alone.model(client=client))
 
 
-@pytest.mark.parametrize("changes", [DIFFERENT, {"distribute": fl.KeepLayers()}], ids=["different", "alike"])
+@pytest.mark.parametrize("changes", [DIFFERENT, {"distribute": fl.LocalLayers()}], ids=["different", "alike"])
 def test_feddf_is_refused_where_no_client_receives_its_result(changes):
     [problem] = experiment(fl.FedDF(public_samples=20), **changes).problems()
     assert {"local", "distribute"} <= {*problem.paths}

@@ -23,7 +23,7 @@ from ...gpu.stand_in import Card
 
 CLIENTS = [list(range(a, b)) for a, b in ((0, 20), (20, 65), (65, 96), (96, 160))]
 UNIFORM = fl.Mean(weights="uniform")
-CENTRAL = {"privatise": fl.Gaussian(epsilon=3, secret_noise=False),
+CENTRAL = {"privatise": fl.CentralDP(epsilon=3, secret_noise=False),
            "aggregate": fl.Mean(weights="uniform", denominator="expected")}
 
 
@@ -85,7 +85,7 @@ def warned(run):
 
 @pytest.fixture
 def Scaffold():
-    class Scaffold(run_cell(fl.source(fl.Scaffold())).MyScaffold):
+    class Scaffold(run_cell(fl.source(fl.SCAFFOLD())).MyScaffold):
         def after(self, server, replies):
             super().after(server, replies)
             server.log(c_norm=server.state["c"].norm())
@@ -130,7 +130,7 @@ def test_without_hooks_and_with_the_default_train_it_is_fedavg(go, model):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("changes", [{"schedule": fl.Lockstep(dropout=0.4)}, {"server": fl.Adaptive()}],
+@pytest.mark.parametrize("changes", [{"schedule": fl.Synchronous(dropout=0.4)}, {"server": fl.Adaptive()}],
                          ids=["dropouts", "adam"])
 def test_scaffold_equals_the_built_in_in_weights_and_bytes(go, Scaffold, changes):
     ours = go(Scaffold(epochs=2), rounds=4, **changes)
@@ -233,8 +233,8 @@ def test_each_client_gets_its_own_copy_of_its_own_messages(go):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("changes", [
-    {"net": net(norm=True)}, {"encode": fl.TopK(fraction=0.1)}, {"attack": fl.SignFlip(liars=(1,))},
-    {"privatise": fl.LocalNoise(noise_multiplier=1.0, secret_noise=False)}],
+    {"net": net(norm=True)}, {"encode": fl.TopK(fraction=0.1)}, {"attack": fl.SignFlip(malicious=(1,))},
+    {"privatise": fl.LocalDP(noise_multiplier=1.0, secret_noise=False)}],
     ids=["batch norm", "top-k", "attack", "local DP"])
 def test_replies_hold_the_models_that_were_aggregated(go, changes):
     class Again(fl.Method):
@@ -319,7 +319,7 @@ def test_personal_sees_the_clients_state_and_equals_local_layers(go):
             return model
 
     settings = {"evaluate": fl.Evaluation(validation=0.3), "net": net(norm=True)}
-    ours, fedper = go(OwnHead(), **settings), go(fl.SGD(), distribute=fl.KeepLayers(layers=["@head"]), **settings)
+    ours, fedper = go(OwnHead(), **settings), go(fl.SGD(), distribute=fl.LocalLayers(layers=["@head"]), **settings)
     same(ours.model(client=1), fedper.model(client=1))
     assert kinds(ours) == kinds(fedper)
     for column in ("accuracy", "mean_client", "worst_client"):
@@ -352,11 +352,11 @@ def test_summed_values_travel_with_the_update(go, Moments):
     assert run.history[["total", "count"]].iloc[-1].tolist() == pytest.approx([total, 160])
     assert kinds(run) == {"up": {"update": 4 * 65 * 8}, "down": {}}
     same(run, net(), 0)
-    masked = go(Moments(), rounds=1, encode=fl.SecureSum(), aggregate=UNIFORM)
+    masked = go(Moments(), rounds=1, encode=fl.SecureAggregation(), aggregate=UNIFORM)
     assert masked.history.total.iloc[-1] == pytest.approx(total, rel=1e-4)
     private = go(Moments(), **CENTRAL)
     assert private.history.epsilon.iloc[-1] == pytest.approx(3, abs=0.01) and private.history["count"].abs().max() < 50
-    flipped = go(Moments(), rounds=1, attack=fl.SignFlip(liars=(3,), scale=1))
+    flipped = go(Moments(), rounds=1, attack=fl.SignFlip(malicious=(3,), scale=1))
     assert flipped.history["count"].iloc[0] == pytest.approx(160 - 128)
     assert go(Moments(), rounds=1, encode=fl.TopK(fraction=0.5)).history.total.iloc[0] < total
 
@@ -534,7 +534,7 @@ def test_server_state_and_downloads_are_valid_under_central_dp(go):
         def before(self, server):
             server.send(round=server.round)
 
-    ours, built_in = go(Momentum(), **CENTRAL), go(fl.SGD(), server=fl.Momentum(beta=0.9), **CENTRAL)
+    ours, built_in = go(Momentum(), **CENTRAL), go(fl.SGD(), server=fl.ServerMomentum(beta=0.9), **CENTRAL)
     same(ours, built_in, 1e-10)
     assert ours.history.epsilon.tolist() == built_in.history.epsilon.tolist()
 
@@ -558,11 +558,11 @@ def ask(server, *arguments, **values):
     return server.ask(lambda model, loader, client: 1, *arguments, **values)
 
 
-LOCAL, SECURE = {"privatise": fl.LocalNoise(noise_multiplier=1.0)}, {"encode": fl.SecureSum()}
+LOCAL, SECURE = {"privatise": fl.LocalDP(noise_multiplier=1.0)}, {"encode": fl.SecureAggregation()}
 FAULTS = {
-    "send under central DP": ("train", lambda _, m, loader, c: c.send(n=1), CENTRAL, "n=", "gaussian", "client 0"),
-    "send under local DP": ("train", lambda _, m, loader, c: c.send(n=1), LOCAL, "n=", "local_noise", "client 0"),
-    "ask under DP": ("before", lambda _, s: ask(s, [0]), LOCAL, "server.ask", "local_noise"),
+    "send under central DP": ("train", lambda _, m, loader, c: c.send(n=1), CENTRAL, "n=", "CentralDP", "client 0"),
+    "send under local DP": ("train", lambda _, m, loader, c: c.send(n=1), LOCAL, "n=", "LocalDP", "client 0"),
+    "ask under DP": ("before", lambda _, s: ask(s, [0]), LOCAL, "server.ask", "LocalDP"),
     "cohort under central DP": ("before", lambda _, s: len(s.clients), CENTRAL, "server.clients"),
     "sample counts under central DP": ("after", lambda _, s, r: s.samples, CENTRAL, "server.samples"),
     "replies under central DP": ("after", lambda _, s, replies: [*replies], CENTRAL, "replies"),
@@ -586,8 +586,8 @@ FAULTS = {
     "a client by name": ("before", lambda _, s: ask(s, ["a"]), {}, "'a'"),
     "a client twice": ("before", lambda _, s: setattr(s, "clients", [1, 1]), {}, "twice"),
     "a client that was not sampled": ("before", lambda _, s: setattr(s, "clients", range(4)),
-                                      {"schedule": fl.Lockstep(sampler=fl.Fixed(m=2))}, "sampled"),
-    "sending with fine-tuning": ("before", lambda _, s: s.send(a=1), {"personalise": fl.FineTune()}, "fine_tune"),
+                                      {"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=2))}, "sampled"),
+    "sending with fine-tuning": ("before", lambda _, s: s.send(a=1), {"personalise": fl.FineTune()}, "FineTune"),
     "sending too late": ("after", lambda _, s, r: s.send(a=1), {}, "server.send", "before"),
     "choosing too late": ("after", lambda _, s, r: setattr(s, "clients", [0]), {}, "server.clients", "before"),
     "sending twice": ("train", lambda _, m, loader, c: [c.send(a=i) for i in (1, 2)], {}, "twice"),
@@ -616,7 +616,7 @@ def test_bad_input_names_the_value_and_the_round_and_keeps_earlier_rounds(tmp_pa
 @pytest.mark.filterwarnings("ignore:secure aggregation hides the updates")
 @pytest.mark.slow
 def test_messages_that_attacks_and_masks_miss_are_named(go, Scaffold):
-    for changes in ({"attack": fl.SignFlip(liars=(0,)), "aggregate": fl.Median()}, SECURE):
+    for changes in ({"attack": fl.SignFlip(malicious=(0,)), "aggregate": fl.Median()}, SECURE):
         assert sum("messages change" in text for text in warned(go(Scaffold(), **changes))) == 1
 
 
@@ -633,8 +633,8 @@ def test_what_cannot_work_is_refused_before_the_run(refused, Highest, Scaffold):
             return ["tail.weight"]
 
     for changes in (LOCAL, CENTRAL, SECURE, {"personalise": fl.FineTune()}):
-        refused(lambda changes=changes: experiment(Personal(), **changes), "personal")
-    refused(lambda: experiment(Highest(), schedule="buffer", distribute="last_sent"), "highest", "Synchronous")
+        refused(lambda changes=changes: experiment(Personal(), **changes), "Personal")
+    refused(lambda: experiment(Highest(), schedule="buffered_async", distribute="last_sent"), "Highest", "Synchronous")
     assert "tail.weight" in experiment(Unknown()).problems()[0]
     refused(lambda: type("Short", (fl.Method,), {"train": lambda self, model, loader: None}), "Short.train", "client")
     with warnings.catch_warnings():

@@ -35,7 +35,7 @@ some_methods = pytest.mark.parametrize("method", [
     pytest.param(PER_FEDAVG, marks=pytest.mark.release), pytest.param(PFEDME, marks=pytest.mark.release),
     pytest.param(FEDBABU, marks=pytest.mark.release), pytest.param(FEDALA, marks=pytest.mark.release),
 ], ids=lambda method: method.name)
-SAMPLED = fl.Lockstep(sampler=fl.Fixed(m=2))
+SAMPLED = fl.Synchronous(sampler=fl.UniformSampler(m=2))
 BY_LABEL = [part.tolist() for part in digits()[1][:160].argsort(stable=True).split([20, 45, 31, 64])]
 
 
@@ -246,7 +246,7 @@ def test_other_tasks(go, method, kind):  # noqa: F811
     changes = {"task": fl.from_datasets(data[0], test=data[1], loss=criterion), "rounds": 4,
                "net": nn.Sequential(nn.Linear(64, 8), nn.Tanh(), nn.Linear(8, 1)).double()}
     if kind == "regression" and method.needs_classes:
-        with pytest.raises(fl.BadInput, match=method.name):
+        with pytest.raises(fl.BadInput, match=type(method).__name__):
             go(method, **changes)
     else:
         losses = go(method.model_copy(update={"lr": 0.1}), **changes).history.loss
@@ -298,4 +298,4 @@ def test_only_public_names_are_used(method):
     assert not any(node.level or "fedlab" in node.module for node in nodes if isinstance(node, ast.ImportFrom))
     used = {(ast.unparse(node.value), node.attr) for node in nodes if isinstance(node, ast.Attribute)}
     assert {name for owner, name in used if owner == "fl"} <= set(fl.__all__)
-    assert not any(name.startswith("_") for _, name in used)
+    assert not any(name.startswith("_") and name != "__name__" for _, name in used)

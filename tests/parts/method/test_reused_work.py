@@ -24,9 +24,9 @@ class Noisy(TensorDataset):
 
 
 SETTINGS = {
-    "sampling": lambda: {"schedule.sampler": fl.Fixed(m=1)},
-    "label flip": lambda: {"attack": fl.LabelFlip(liars=(0,))},
-    "backdoor": lambda: {"attack": fl.Backdoor(liars=(0,), factor=1)},
+    "sampling": lambda: {"schedule.sampler": fl.UniformSampler(m=1)},
+    "label flip": lambda: {"attack": fl.LabelFlip(malicious=(0,))},
+    "backdoor": lambda: {"attack": fl.Backdoor(malicious=(0,), factor=1)},
     "label drift": lambda: {"partition": fl.Drift(every=3, of=fl.IID(clients=3))},
     "feature drift": lambda: {"partition": fl.Drift(every=3, kind="features", of=fl.IID(clients=3))},
     "shared samples": lambda: {"partition": fl.Reuse(clients=4, of=fl.IID(clients=2))},

@@ -3,6 +3,7 @@
 import ast
 import copy
 import inspect
+import re
 from functools import cache
 
 import numpy as np
@@ -159,7 +160,7 @@ def frozen():
     pytest.param(Tutorial, "head", ("conv.", "norm.", "block."), 9, marks=pytest.mark.release),
 ])
 def test_splitfed_equals_a_plain_loop_and_counts_what_crosses(go, seen, net, cut, first, width):
-    run = go(split(net, {"schedule.sampler": fl.Fixed(m=3)}, cut=cut, epochs=2))
+    run = go(split(net, {"schedule.sampler": fl.UniformSampler(m=3)}, cut=cut, epochs=2))
     (x, y), [model] = digits(), seen["model"]
     for round in (1, 2, 3):
         ids = [i for at, i in seen["order"] if at == round]
@@ -195,7 +196,7 @@ def test_a_cut_that_is_not_well_defined_is_refused_with_one_that_is(net, cut, fi
 @pytest.mark.filterwarnings("ignore:.*aggregator")
 def test_the_client_side_update_passes_through_attack_codec_and_aggregator(go):
     e = split(fl.MLP(), {"rounds": 1})
-    honest, attack = go(e), {"attack": fl.SignFlip(liars=(3,), scale=50)}
+    honest, attack = go(e), {"attack": fl.SignFlip(malicious=(3,), scale=50)}
     attacked, defended = go(e.changed(**attack)), go(e.changed(aggregate=fl.Median(), **attack))
     distances = [(run.model()[1].weight - honest.model()[1].weight).norm() for run in (attacked, defended)]
     assert distances[0] > 5 * distances[1] > 0
@@ -203,8 +204,8 @@ def test_the_client_side_update_passes_through_attack_codec_and_aggregator(go):
     assert kinds(go(e.changed(encode=fl.TopK(fraction=0.1))))["up"]["update"] < kinds(honest)["up"]["update"] / 4
 
 
-@pytest.mark.parametrize("changes", [{"personalise": fl.FineTune()}, {"distribute": fl.KeepLayers()},
-                                     {"privatise": fl.LocalNoise(epsilon=3)}])
+@pytest.mark.parametrize("changes", [{"personalise": fl.FineTune()}, {"distribute": fl.LocalLayers()},
+                                     {"privatise": fl.LocalDP(epsilon=3)}])
 def test_splitfed_refuses_what_needs_whole_models_or_hides_messages(changes):
     assert any([*changes][0] in problem.paths for problem in split(fl.MLP()).problems(**changes))
 
@@ -271,8 +272,8 @@ def test_only_embeddings_and_gradients_are_sent_and_the_run_predicts_whole_sampl
     assert (predicted == cancer()[1][160:].numpy()).mean() == pytest.approx(run.history.accuracy.iloc[-1])
 
 
-@pytest.mark.parametrize("schedule", [fl.Lockstep(clients=(0, 2)), fl.Lockstep(sampler=fl.Fixed(m=2)),
-                                      fl.Lockstep(dropout=0.6)])
+@pytest.mark.parametrize("schedule", [fl.Synchronous(clients=(0, 2)), fl.Synchronous(sampler=fl.UniformSampler(m=2)),
+                                      fl.Synchronous(dropout=0.6)])
 @pytest.mark.filterwarnings("ignore:.*no client")
 def test_absent_clients_count_as_zeros(go, seen, schedule):
     run, (x, y), [model] = go(vertical({"schedule": schedule, "rounds": 4}, batch=None)), cancer(), seen["model"]
@@ -402,7 +403,7 @@ both = pytest.mark.parametrize("make", [lambda: split(Tutorial, batch=16), lambd
 def test_the_methods_use_public_names_only(cls):
     nodes = list(ast.walk(ast.parse(inspect.getsource(inspect.getmodule(cls)))))
     assert not [node for node in nodes if isinstance(node, ast.ImportFrom) and node.level]
-    assert not [node.attr for node in nodes if isinstance(node, ast.Attribute) and node.attr.startswith("_")]
+    assert not [node.attr for node in nodes if isinstance(node, ast.Attribute) and re.match("_[a-z]", node.attr)]
 
 
 @both

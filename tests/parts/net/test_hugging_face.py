@@ -153,7 +153,7 @@ def test_it_writes_what_transformers_writes(models):
 @pytest.mark.parametrize("name, adapter", [
     ("gpt2", None),
     ("bert", fl.SoftPrompt),
-    ("t5", fl.Lora),
+    ("t5", fl.LoRA),
     ("t5", fl.SoftPrompt),
     ("gpt2", lambda of: fl.ScaledAdapters(of=of, steps=2)),
 ])
@@ -169,7 +169,7 @@ def test_lora_sends_its_factors_alone_and_peft_loads_them(models, tmp_path):
     from peft import PeftModel
     from transformers import AutoModelForCausalLM
 
-    run = fl.run(experiment(models["gpt2"], fl.Lora, probe="averaging_error"), out=tmp_path / "run", progress=False)
+    run = fl.run(experiment(models["gpt2"], fl.LoRA, probe="averaging_error"), out=tmp_path / "run", progress=False)
     assert run.history.bytes_up.iloc[0] == 2 * 4 * 256 and 0 < run.history.averaging_error.iloc[-1] < 1
     tuned, x = run.model().net.model, torch.arange(8)[None]
     tuned.save_pretrained(tmp_path / "lora")
@@ -189,4 +189,4 @@ def test_a_model_too_large_to_train_fits_under_lora(copy, monkeypatch):
     monkeypatch.setattr("fedlab_widgets.engine.execution.memory_check.free", lambda device: 20_000)
     with pytest.raises(fl.BadInput, match="training 2,072 parameters takes at least .* net=lora"):
         toy.plan_of(experiment(copy))
-    assert toy.plan_of(experiment(copy, fl.Lora)).world.sent.width == 256
+    assert toy.plan_of(experiment(copy, fl.LoRA)).world.sent.width == 256

@@ -254,9 +254,9 @@ def test_whatever_needs_the_inputs_is_refused(files, refused):
 
     e = experiment()
     for slot, part in [("attack", fl.Backdoor()), ("partition", fl.Noisy()), ("partition", fl.Drift(kind="features"))]:
-        refused(lambda changes={slot: part}: e.changed(**changes), part.name, "pretrained")
-    refused(lambda: e.changed(probe=[fl.GradientInversion()]), "gradient_inversion", "pretrained")
-    refused(lambda: e.changed(net=fl.Lora(of=e.net)), "lora")
+        refused(lambda changes={slot: part}: e.changed(**changes), type(part).__name__, "Pretrained")
+    refused(lambda: e.changed(probe=[fl.GradientInversion()]), "GradientInversion", "Pretrained")
+    refused(lambda: e.changed(net=fl.LoRA(of=e.net)), "LoRA")
     refused(lambda: fl.Pretrained(tiny_module(), transform=lambda image: corner(image) + torch.rand(())), "transform")
     augmented = fl.from_datasets(Flipped(torch.rand(30, 3, 6, 6), torch.arange(30) % 2))
     refused(lambda: fl.run(experiment(augmented, fl.Pretrained(tiny_module()))), "augmentation")

@@ -38,7 +38,7 @@ def test_the_load_is_even_and_the_same_for_any_first_weights():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("of", [PLAIN, fl.WarmStart(of=PLAIN, rows=20, steps=2), fl.Lora(of=PLAIN)])
+@pytest.mark.parametrize("of", [PLAIN, fl.WarmStart(of=PLAIN, rows=20, steps=2), fl.LoRA(of=PLAIN)])
 def test_ratio_one_learns_as_the_plain_net(of):
     torch.testing.assert_close(trained(fl.SharedWeights(of=of, ratio=1))[0], trained(of)[0])
 

@@ -1,7 +1,6 @@
 """Seconds on paper: lines of clients' own, the server's that they share, and what they make of every schedule."""
 
 import heapq
-from dataclasses import replace
 
 import pytest
 import torch
@@ -136,7 +135,7 @@ def test_clients_share_the_line_of_the_server(line, lines):
 def test_clients_out_of_step_come_when_their_lines_let_them(line, lines):
     # Visits take 1 + 1 + 1 and 2 + 1 + 4 s, so that reports come at 3, 6, 7, 9, 12, 14 and 15 s.
     network, far = lines((8.0, 2.0), (8.0, 4.0)), {"distribute": fl.LastSent()}
-    plan = line(ROWS, network=network, schedule=fl.Buffer(size=1, spread=0.0), rounds=8, **far)
+    plan = line(ROWS, network=network, schedule=fl.BufferedAsync(size=1, spread=0.0), rounds=8, **far)
     assert durations(plan.world, plan.experiment.schedule).tolist() == [3, 7]
     said = rounds(plan, 7)
     assert [e.time for e in said] == [3, 6, 7, 9, 12, 14, 15]
@@ -148,13 +147,13 @@ def test_a_round_at_fixed_times_takes_whoever_is_back(line, lines):
     network = lines((8.0, 2.0), (8.0, 4.0))
     plan = line(ROWS, network=network, schedule=fl.FixedTick(every=3.5, spread=0.0), distribute=fl.LastSent(), rounds=4)
     assert [e.cohort for e in rounds(plan, 4)] == [[0], [0, 1], [0], [0, 1]]
-    assert plan.experiment.schedule.reports(plan.world) == pytest.approx(1.5)
+    assert plan.participation.participants(plan.world) == pytest.approx(1.5)
 
 
 def test_a_full_line_slows_all_who_are_always_at_work(line, lines):
     # Two visits of 3 s each ask for 4 s of the server's line, which therefore sees each client every 4 s.
     network = lines((8.0, 8.0), (1e9, 1e9), server=4 * BYTE)
-    plan = line(ROWS, network=network, schedule=fl.Buffer(size=1, spread=0.0), distribute=fl.LastSent())
+    plan = line(ROWS, network=network, schedule=fl.BufferedAsync(size=1, spread=0.0), distribute=fl.LastSent())
     # 2 s for the model, 1 s of work, 2 s for the answer: 5 s, more than the 4 s that both need.
     assert durations(plan.world, plan.experiment.schedule).tolist() == pytest.approx([5, 5])
 
@@ -162,7 +161,7 @@ def test_a_full_line_slows_all_who_are_always_at_work(line, lines):
 def test_who_drops_out_has_still_kept_the_line_busy(line, lines):
     rows = tuple((1.0, i % 2, i) for i in range(40))
     network = lines((1e9,) * 40, (1e9,) * 40, server=8 * BYTE)
-    plan = line(rows, network=network, schedule=fl.Lockstep(dropout=0.5))
+    plan = line(rows, network=network, schedule=fl.Synchronous(dropout=0.5))
     ended = rounds(plan, 1)[0]
     assert ended.bytes_down == 40 * 8 and ended.bytes_up == len(ended.cohort) * 8 < 40 * 8
     # The last who reports had the model after its place in the line of all 40.
@@ -194,14 +193,14 @@ def test_a_run_has_seconds_of_its_network(tmp_path):
 
 
 def test_a_schedule_that_does_not_heed_it_is_refused(refused):
-    class Mine(fl.Lockstep):
+    class Mine(fl.Synchronous):
         """All clients. Raises nothing. Source: none."""
 
         heeds_network = False
 
     fl.part(Mine)
     assert fl.Experiment(schedule="mine").network == fl.Instant()
-    refused(lambda: fl.Experiment(schedule="mine").changed(network="access_lines"), "mine", "'instant'", "Synchronous")
+    refused(lambda: fl.Experiment(schedule="mine").changed(network="access_lines"), "Mine", "'instant'", "Synchronous")
 
 
 @pytest.mark.parametrize("fields, words", [
@@ -234,13 +233,8 @@ def test_overlapped_steps_hide_the_round_trip_from_the_second_round_on(latency, 
 
 def test_overlap_is_counted_in_each_clients_own_steps():
     """The straggler's steps take 5 s, so one of them hides the round trip of 4 s."""
-    slow = fl.Lockstep(slow=0.5, slow_factor=5)
+    slow = fl.Synchronous(slow=0.5, slow_factor=5)
     assert seconds(plan_of(streaming(2, 1, schedule=slow))) == pytest.approx([54, 50, 50])
-
-
-def test_a_run_that_began_without_overlapped_time_resumes_without_it():
-    plan = plan_of(streaming(2, 9))
-    assert seconds(replace(plan, world=replace(plan.world, revision=2))) == pytest.approx([14] * 3)
 
 
 def test_a_resumed_run_keeps_its_head_start(tmp_path, stopped):

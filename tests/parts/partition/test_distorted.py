@@ -40,5 +40,5 @@ def test_groups_of_people_stay():
 
 def test_rows_that_are_no_images_are_refused():
     table = replace(rows(4), x=torch.zeros(4, 3))
-    with pytest.raises(fl.BadInput, match="distorted needs square images"):
+    with pytest.raises(fl.BadInput, match="Distorted needs square images"):
         fl.Distorted().seen(table, torch.zeros(4, dtype=torch.int64), KEY)

@@ -4,9 +4,9 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.data.client_data import Data
 from fedlab_widgets.core.random import seeds
+from tests.small_recipes import small_recipe
 
 KEY = seeds.keys(3, "partition", 0, 0)
 
@@ -47,4 +47,4 @@ def test_a_look_that_nobody_has_and_a_target_without_rows():
     two = fl.Domains(target="plain", of=fl.IID(clients=2))
     assert len(next(fl.stream(fl.Experiment(task=fl.Digits(), partition=two))).clients) == 2
     with pytest.raises(fl.BadInput, match="target = 0 .*no samples"):
-        fl.stream(former_recipe("fedka").changed(**{"partition.of": fl.Dirichlet(clients=40, alpha=0.001, min_rows=0)}))
+        fl.stream(small_recipe("fedka").changed(**{"partition.of": fl.Dirichlet(clients=40, alpha=0.001, min_rows=0)}))

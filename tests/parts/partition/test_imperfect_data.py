@@ -229,7 +229,7 @@ def test_a_lazy_dataset_gives_the_same_run(go, partition, method):
 
 @each_setting
 @pytest.mark.filterwarnings("ignore:the run ends after . of its . tasks")
-@pytest.mark.filterwarnings("ignore:partition = drift has no effect before round")
+@pytest.mark.filterwarnings("ignore:partition = Drift has no effect before round")
 def test_extending_branching_and_workers_change_nothing(go, partition, method, tmp_path):
     whole = go(e := experiment(method, partition=partition, rounds=4), workers=1)
     columns = [name for name in ("loss", "forgetting") if name in whole.history]

@@ -28,7 +28,7 @@ def test_rows_are_dealt_out_as_by_the_partition_within():
 
 def test_membership_is_not_read_from_rows_whose_labels_differ_from_run_to_run(refused):
     e = fl.Experiment(task=fl.Digits(), partition=fl.PermutedLabels(), rounds=1)
-    refused(lambda: fl.membership(e, shadows=2), "partition = permuted_labels", "'iid'")
+    refused(lambda: fl.membership(e, shadows=2), "partition = PermutedLabels", "'iid'")
 
 
 def test_it_is_said_whose_labels_the_test_rows_have(line):

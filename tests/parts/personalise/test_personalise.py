@@ -8,15 +8,14 @@ import torch
 from torch import nn
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, models, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.net.base import Net
-from fedlab_widgets.runs import preparation
 from fedlab_widgets.runs.figures.client_gains import gain_table, gains
+from tests.small_recipes import small_recipe
 
 BOTH = torch.tensor([0, 1])
 
@@ -96,18 +95,15 @@ def test_own_models_learn_by_a_training_that_remembers(line):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", [fl.OwnModel(), fl.Mixture()], ids=repr)
-def test_kept_moments_resume_and_earlier_runs_continue_without_them(some, tmp_path, monkeypatch, part):
+def test_kept_moments_resume(some, tmp_path, part):
     def personal(run):
         return nn.utils.parameters_to_vector(run.model(client=0).parameters())
 
-    e, ends = some(local=fl.AdamW(steps=2, keep=True), personalise=part, schedule=fl.Lockstep(), rounds=3), []
-    for revision in (3, 4):
-        with monkeypatch.context() as patch:
-            patch.setattr(preparation, "world_on", lambda e, *_, at=revision: world_of(e, torch.device("cpu"), at))
-            whole, half = (fl.run(e.changed(rounds=n), out=tmp_path / f"{revision}{n}", progress=False) for n in (3, 2))
-        ends.append(personal(fl.open_run(half.path).resume(rounds=3, progress=False)))
-        assert torch.equal(ends[-1], personal(fl.open_run(whole.path)))
-    assert not torch.equal(*ends)
+    e = some(local=fl.AdamW(steps=2, keep=True), personalise=part, schedule=fl.Synchronous(), rounds=3)
+    whole, half = (fl.run(e.changed(rounds=n), out=tmp_path / str(n), progress=False) for n in (3, 2))
+    assert torch.equal(personal(fl.open_run(half.path).resume(rounds=3, progress=False)), personal(whole))
+    forgetful = fl.run(e.changed(local__keep=False), out=tmp_path / "forgetful", progress=False)
+    assert not torch.equal(personal(forgetful), personal(whole))
 
 
 def test_fine_tuning_by_hand(line):
@@ -129,7 +125,7 @@ def test_fine_tuning_does_not_stop_with_the_schedule_of_the_rounds(line):
 
 @pytest.mark.parametrize("part", [fl.OwnModel(mu=0.5), fl.Mixture()], ids=lambda p: p.name)
 def test_who_never_took_part_uses_the_model_of_all(line, part):
-    plan = line(personalise=part, schedule=fl.Lockstep(clients=(0,)), local=fl.SGD(epochs=2, batch=None))
+    plan = line(personalise=part, schedule=fl.Synchronous(clients=(0,)), local=fl.SGD(epochs=2, batch=None))
     state = after(plan, 2)[0]
     assert used(plan, state)[1] == float(state.model[0]) != used(plan, state)[0]
 
@@ -148,7 +144,7 @@ class Product(Net):
         return net
 
 
-AT_HOME = fl.KeepLayers(layers=("1.*",))
+AT_HOME = fl.LocalLayers(layers=("1.*",))
 
 
 def test_fedrep_by_hand(line):
@@ -172,7 +168,7 @@ def test_fedrep_by_hand(line):
 def test_fedrep_is_what_freezing_in_pytorch_does():
     x, y = torch.randn(60, 6, generator=torch.Generator().manual_seed(1), dtype=torch.float64), torch.arange(60) % 3
     e = fl.Experiment(task=fl.from_arrays(x.numpy(), y.numpy(), name="sixty"), net=fl.MLP(hidden=(5,)), name="rep",
-                      partition=fl.IID(clients=2), distribute=fl.KeepLayers(layers=("3.*",)), precision="float64",
+                      partition=fl.IID(clients=2), distribute=fl.LocalLayers(layers=("3.*",)), precision="float64",
                       local=fl.HeadThenBody(lr=0.3, head_epochs=3, epochs=2, batch=None, momentum=0.5))
     plan = prepare(e, world_of(e, torch.device("cpu")))
     state, world = after(plan, 1)[0], plan.world
@@ -198,7 +194,7 @@ def test_fedrep_is_what_freezing_in_pytorch_does():
 def test_fedrep_without_layers_at_home_says_that_it_is_plain_sgd(line):
     local = fl.HeadThenBody(lr=0.1, head_epochs=5, epochs=1, batch=None)
     assert float(after(line(local=local), 1)[0].model[0]) == pytest.approx(0.125, abs=1e-15)
-    for distribute, said in ((fl.Broadcast(), "no layer stays local"), (fl.KeepLayers(), "all layers stay local")):
+    for distribute, said in ((fl.Broadcast(), "no layer stays local"), (fl.LocalLayers(), "all layers stay local")):
         assert [said in note for note in local.remarks(line(local=local, distribute=distribute))] == [True]
     assert not list(local.remarks(line(local=local, net=Product(), distribute=AT_HOME)))
 
@@ -225,12 +221,12 @@ def test_not_with_layers_at_home(line, part):
 
 
 def test_fine_tuning_is_told_nothing_by_parts_of_fairness():
-    with pytest.raises(fl.BadInput, match="fine_tune trains without contacting the server.*own_model"):
+    with pytest.raises(fl.BadInput, match="FineTune trains without contacting the server.*own_model"):
         fl.run(fl.Experiment(task=fl.TwoGaussians(), fairness=fl.Reweigh(), personalise=fl.FineTune(), rounds=1))
 
 
 def test_what_has_no_step_size_or_takes_no_corrections():
-    with pytest.raises(fl.BadInput, match="own_model adds a proximal term, but local = head_then_body"):
+    with pytest.raises(fl.BadInput, match="OwnModel adds a proximal term, but local = HeadThenBody"):
         fl.Experiment(local=fl.HeadThenBody(), personalise=fl.OwnModel())
 
 
@@ -238,7 +234,7 @@ def test_what_has_no_step_size_or_takes_no_corrections():
 
 @pytest.fixture(scope="module")
 def ditto(tmp_path_factory):
-    e = former_recipe("ditto").changed(rounds=4, **{"partition.clients": 12})
+    e = small_recipe("ditto").changed(rounds=4, **{"partition.clients": 12})
     return fl.run(e, out=tmp_path_factory.mktemp("runs") / "ditto", progress=False)
 
 
@@ -284,7 +280,7 @@ def test_figures_of_the_last_round_are_those_of_its_clients(ditto):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["ditto", "apfl", "fedrep"])
 def test_a_run_that_stopped_goes_on_to_the_same_end(name, tmp_path):
-    e = former_recipe(name).changed(rounds=3, **{"partition.clients": 4, "local.batch": 256})
+    e = small_recipe(name).changed(rounds=3, **{"partition.clients": 4, "local.batch": 256})
     whole = fl.run(e, out=tmp_path / "whole", progress=False)
     events = tmp_path / "part" / "events.jsonl"
     part = fl.run(e, out=tmp_path / "part", progress=False, stop=lambda: events.read_text().count("RoundEnded") >= 2)
@@ -317,7 +313,7 @@ def test_the_gains_are_rows_of_the_clients(ditto, fedavg):
 def test_where_there_is_nothing_to_hold_them_against(ditto, fedavg, tmp_path):
     with pytest.raises(fl.BadInput, match="no personalised models"):
         gains(fedavg)
-    kept = fl.run(former_recipe("fedper").changed(rounds=2, **{"partition.clients": 12}), out=tmp_path / "kept",
+    kept = fl.run(small_recipe("fedper").changed(rounds=2, **{"partition.clients": 12}), out=tmp_path / "kept",
                   progress=False)
     with pytest.raises(fl.BadInput, match="stay local.*against="):
         gains(kept)

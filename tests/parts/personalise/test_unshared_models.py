@@ -1,7 +1,6 @@
 """A model that stays on its client is trained without DP noise, and no epsilon is claimed for it."""
 
 import json
-from dataclasses import replace
 
 import pytest
 import torch
@@ -41,12 +40,11 @@ def test_it_takes_a_plain_gradient_step_and_the_global_model_keeps_its_noise(cha
     assert run.privacy_report()["personalised models"].covered == "no"
 
 
-def test_the_settings_are_kept_and_earlier_runs_keep_their_noise():
+def test_the_settings_are_kept():
     settings = {"lr": 0.3, "steps": 4, "batch": 7, "schedule": "cosine", "correct": fl.Proximal()}
-    private, world = fl.PrivateSGD(**settings), cpu_world(PRIVATE)
+    private = fl.PrivateSGD(**settings)
     for local in (private, fl.FedLC(base_optimiser=private)):
-        assert unshared_training(local, world).optimiser_in_force == fl.SGD(**settings)
-        assert unshared_training(local, replace(world, revision=6)) is local
+        assert unshared_training(local).optimiser_in_force == fl.SGD(**settings)
 
 
 @pytest.mark.slow

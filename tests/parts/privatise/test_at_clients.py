@@ -4,6 +4,7 @@ import json
 import math
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import dp_accounting as dp
 import numpy as np
@@ -15,13 +16,15 @@ from fedlab_widgets.core.accounting.accountant import Everyone, Ledger, PoissonS
 from fedlab_widgets.core.accounting.local_ledger import LocalLedger, local_multiplier_for
 from fedlab_widgets.core.fast.batched_mlp import errors
 from fedlab_widgets.core.random import seeds
-from fedlab_widgets.core.types import Memory, never
+from fedlab_widgets.core.types import PartState, never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.engine.server_side import combine
+from fedlab_widgets.parts.fairness.base import has_statistics
 from fedlab_widgets.parts.local.clipped_gradients import clipped_sum, gradient_norms
+from fedlab_widgets.parts.privatise.adaptive_clip import _count_unclipped
 
 ORACLE = json.loads((Path(__file__).parents[2] / "oracles" / "privacy.json").read_text())
 DP = fl.Mean(weights="uniform", denominator="expected")
@@ -33,7 +36,7 @@ def keys(n, purpose="test"):
 
 
 def remembered(clip, expected):
-    return Memory(shared={"clip": torch.tensor(clip).double(), "expected": torch.tensor(expected).double()})
+    return PartState(shared={"clip": torch.tensor(clip).double(), "expected": torch.tensor(expected).double()})
 
 
 # --- noise at the clients -------------------------------------------------------------------------------------------
@@ -42,8 +45,8 @@ def remembered(clip, expected):
 def test_each_client_adds_the_noise_it_states(mechanism, std, beyond):
     # 3 (multiplier) * 0.5 (clip) = 1.5: the deviation of a Gaussian, of which 31.73 % lies beyond one; the scale of a
     # Laplace, of variance 2 * 1.5^2, of which exp(-1) lies beyond one scale.
-    part = fl.LocalNoise(mechanism=mechanism, clip=0.5, noise_multiplier=3.0)
-    noise = part.client(torch.zeros(400, 250, dtype=torch.float64), keys(400), part.ledger(None, 100, 1))
+    part = fl.LocalDP(mechanism=mechanism, clip=0.5, noise_multiplier=3.0)
+    noise = part._with_noise(torch.zeros(400, 250, dtype=torch.float64), keys(400), part.ledger(None, 100, 1))
     n, fourth = noise.numel(), 3 if mechanism == "gaussian" else 6    # E x^4 / std^4
     assert abs(float(noise.mean())) < 5 * std / n**0.5
     assert abs(float(noise.var()) / std**2 - 1) < 5 * ((fourth - 1) / n) ** 0.5
@@ -55,14 +58,14 @@ def test_a_client_cuts_its_row_in_the_norm_of_its_noise():
     # (3, 4): length 5 in L2 -> (0.6, 0.8); 7 in L1 -> (3, 4) / 7.
     rows = torch.tensor([[3.0, 4.0]])
     for mechanism, cut in (("gaussian", [0.6, 0.8]), ("laplace", [3 / 7, 4 / 7])):
-        part = fl.LocalNoise(mechanism=mechanism, noise_multiplier=0)
-        assert part.client(rows, keys(1), part.ledger(None, 9, 1))[0].tolist() == pytest.approx(cut)
+        part = fl.LocalDP(mechanism=mechanism, noise_multiplier=0)
+        assert part._with_noise(rows, keys(1), part.ledger(None, 9, 1))[0].tolist() == pytest.approx(cut)
 
 
 def test_the_account_of_a_client_is_that_of_replacing_its_row():
     # Another row moves what is sent by 2 C: deviation z C is a Gaussian of multiplier z / 2; n rounds divide that by
     # sqrt(n). Laplace of scale z C: 2 / z a round, n times that at most, and never better than what composes best.
-    ledger = fl.LocalNoise(noise_multiplier=12.0, delta=1e-5).ledger(PoissonSampling(0.01), 100, 9)
+    ledger = fl.LocalDP(noise_multiplier=12.0, delta=1e-5).ledger(PoissonSampling(0.01), 100, 9)
     assert ledger.epsilon(9) == dp.get_epsilon_gaussian(2.0, 1e-5) == ledger.so_far(9, 30)   # whoever is sampled
     assert ledger.epsilon(0) == 0 and LocalLedger("gaussian", 0.0, 1e-5).epsilon(1) == math.inf
     pure = LocalLedger("laplace", 8.0, 1e-6)
@@ -81,17 +84,17 @@ def test_a_target_is_met_closely_and_unreachable_ones_are_refused():
     for mechanism in ("gaussian", "laplace"):
         z = local_multiplier_for(mechanism, 8.0, 1e-5, 20)
         assert 7.95 < LocalLedger(mechanism, z, 1e-5).epsilon(20) <= 8
-        given = fl.LocalNoise(mechanism=mechanism, epsilon=8.0, delta=1e-5).ledger(None, 10, 20)
+        given = fl.LocalDP(mechanism=mechanism, epsilon=8.0, delta=1e-5).ledger(None, 10, 20)
         assert given == LocalLedger(mechanism, z, 1e-5)
     with pytest.raises(fl.BadInput, match="epsilon is 700"):
-        fl.LocalNoise(epsilon=700).ledger(None, 10, 1)
+        fl.LocalDP(epsilon=700).ledger(None, 10, 1)
     with pytest.raises(fl.BadInput, match="noise_multiplier is 0.001"):
-        fl.LocalNoise(noise_multiplier=0.001).ledger(None, 10, 1)
+        fl.LocalDP(noise_multiplier=0.001).ledger(None, 10, 1)
 
 
 def test_local_noise_goes_with_any_aggregator_and_only_into_rows(line):
     # Updates 0.05 and 0.2 of the two clients, clipped at 0.1 and noised by 0.1 z n_k; the median of two is their mean.
-    plan = line(privatise=fl.LocalNoise(clip=0.1, noise_multiplier=2.0, secret_noise=False), aggregate=fl.Median())
+    plan = line(privatise=fl.LocalDP(clip=0.1, noise_multiplier=2.0, secret_noise=False), aggregate=fl.Median())
     n = seeds.normals(plan.world.keys("local noise", 1, torch.arange(2)), 1, torch.float64)[:, 0]
     state, events = run_round(plan, begin(plan), Stacked(2), never)
     assert float(state.model[0]) == pytest.approx((0.05 + 0.1) / 2 + 0.2 * float(n.mean()), abs=1e-14)
@@ -99,7 +102,7 @@ def test_local_noise_goes_with_any_aggregator_and_only_into_rows(line):
     said = " ".join(plan.notes)
     assert "against the server itself" in said and "2 times the clipping norm" in said and "have no noise" in said
     # A round to which nobody comes sends nothing, and so releases nothing.
-    plan = line(privatise=fl.LocalNoise(), schedule=fl.Lockstep(dropout=0.999))
+    plan = line(privatise=fl.LocalDP(), schedule=fl.Synchronous(dropout=0.999))
     assert "no client participated" in run_round(plan, begin(plan), Stacked(2), never)[1][0].text
 
 
@@ -127,10 +130,12 @@ def test_the_clip_follows_the_share_within_it():
     ledger, key = part.ledger(Everyone(), 4, 1), seeds.keys(0, "count", 1, 0)
     mine = remembered(1.0, 4.0)
     rows = torch.tensor([[0.6, 0.8], [0.1, 0.0], [0.0, 0.0], [3.0, 4.0]], dtype=torch.float64)
-    counted = part.count(rows, mine)
-    assert counted.tolist() == [0.5, 0.5, 0.5, -0.5]
-    assert float(part.learn(counted.sum(), ledger, key, mine).shared["clip"]) == pytest.approx(math.exp(-0.05))
-    assert float(part.learn(counted[:0].sum(), ledger, key, mine).shared["clip"]) == 1.0
+    ctx = SimpleNamespace(state=mine.shared, scratch={}, world=SimpleNamespace(dtype=torch.float64, device="cpu"))
+    _count_unclipped(rows, ctx)
+    counted = ctx.scratch["counted"]
+    assert counted == 1
+    assert float(part._with_next_clip(counted, ledger, key, mine).shared["clip"]) == pytest.approx(math.exp(-0.05))
+    assert float(part._with_next_clip(0 * counted, ledger, key, mine).shared["clip"]) == 1.0
     assert part.bound(rows, mine)[3].tolist() == pytest.approx([0.6, 0.8])
 
 
@@ -139,7 +144,7 @@ def test_the_count_is_noised_as_stated():
     part = fl.AdaptiveClip(noise_multiplier=1.0, delta=1e-5)
     ledger, zero = part.ledger(Everyone(), 100, 1), torch.zeros((), dtype=torch.float64)
     mine = remembered(1.0, 100.0)
-    moved = [math.log(part.learn(zero, ledger, key, mine).shared["clip"]) for key in keys(4000)]
+    moved = [math.log(part._with_next_clip(zero, ledger, key, mine).shared["clip"]) for key in keys(4000)]
     assert np.std(moved) == pytest.approx(0.01, rel=5 / 8000**0.5) and abs(np.mean(moved)) < 5 * 0.01 / 4000**0.5
 
 
@@ -158,8 +163,8 @@ def test_the_clip_of_a_run_finds_the_median_and_survives_in_the_state(line):
 
 def test_a_count_too_precise_for_the_budget_is_refused(line):
     with pytest.raises(fl.BadInput, match="privatise.count_noise = 0.4 must be above half the noise multiplier, 0.5"):
-        line(privatise=fl.AdaptiveClip(count_noise=0.4, delta=0.1), aggregate=DP)
-    with pytest.raises(fl.BadInput, match="privatise = adaptive_clip cannot calibrate"):
+        line(privatise=fl.AdaptiveClip(noise_multiplier=1, count_noise=0.4, delta=0.1), aggregate=DP)
+    with pytest.raises(fl.BadInput, match="privatise = AdaptiveClip cannot calibrate"):
         fl.Experiment(privatise=fl.AdaptiveClip(), aggregate=fl.Median())
 
 
@@ -225,7 +230,7 @@ def test_the_noise_of_a_client_has_the_deviation_it_states():
     local = fl.PrivateSGD(lr=0.5, steps=4, batch=16, clip=1e-6, noise_multiplier=1e4)
     cohort = e.schedule.next(world, begin(prepare(e.changed(net=fl.Logistic(), precision="float64"), world)))[0]
     start = world.layout.flatten(world.net, world.dtype, world.device).expand(4, -1)
-    moved = world.layout.real.take(local.train(world, start, cohort, Memory(), keys(4), None, never).end - start)
+    moved = world.layout.real.take(local.train(world, start, cohort, PartState(), keys(4), None, never).end - start)
     size = cohort.sizes.clamp(max=16)[:, None]
     unit = moved * size / (0.5 * 1e4 * 1e-6) / 2    # four steps: twice the deviation of one
     assert float(unit.var()) == pytest.approx(1, rel=5 * (2 / unit.numel()) ** 0.5)
@@ -236,7 +241,7 @@ def test_the_noise_of_a_client_has_the_deviation_it_states():
 @pytest.fixture(scope="module")
 def run(tmp_path_factory):
     e = fl.Experiment(task=fl.Digits(), partition=fl.Quantity(clients=8), rounds=3, evaluate=QUIET, net=fl.Logistic(),
-                      schedule=fl.Lockstep(sampler=fl.Fixed(m=6)),
+                      schedule=fl.Synchronous(sampler=fl.UniformSampler(m=6)),
                       local=fl.PrivateSGD(steps=5, batch=20, noise_multiplier=1.2))
     return fl.run(e, out=tmp_path_factory.mktemp("dp") / "run", progress=False)
 
@@ -259,7 +264,8 @@ def test_each_client_spends_by_its_own_rows(run):
 
 def test_an_account_per_client_of_local_noise(tmp_path):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=5), rounds=2, evaluate=QUIET, net=fl.Logistic(),
-                      schedule=fl.Lockstep(sampler=fl.Fixed(m=3)), privatise=fl.LocalNoise(epsilon=6.0, delta=1e-3))
+                      schedule=fl.Synchronous(sampler=fl.UniformSampler(m=3)),
+                      privatise=fl.LocalDP(epsilon=6.0, delta=1e-3))
     run = fl.run(e, out=tmp_path / "run", progress=False)
     table = fl.client_epsilons(run)
     z = local_multiplier_for("gaussian", 6.0, 1e-3, 2)
@@ -275,9 +281,9 @@ def test_who_keeps_no_account_is_told(tmp_path):
 
 
 def test_channels_outside_the_noise_are_refused():
-    asks = next(f for f in fl.catalogue("fairness").values() if f().sends and not f().stays)()
+    asks = next(f for f in fl.catalogue("fairness").values() if has_statistics(f()) and not f().stays)()
     with pytest.raises(fl.BadInput, match="not protect"):
-        fl.Experiment(fairness=asks, privatise=fl.LocalNoise())
+        fl.Experiment(fairness=asks, privatise=fl.LocalDP())
     e = fl.Experiment(task=fl.Digits(), partition=fl.Reuse(clients=20), local=fl.PrivateSGD(noise_multiplier=1.0),
                       evaluate=QUIET)
     with pytest.raises(fl.BadInput, match="a sample belongs to several"):

@@ -9,7 +9,6 @@ from torch import nn
 from torch.nn import functional as F
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.revisions import REVISION, Change
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.runs.preparation import ready
 from tests.marks import slow_except
@@ -65,7 +64,7 @@ def model_and_inputs(path, x):
     return model, x.view(-1, 1, 2, 2) if isinstance(model[0], nn.Conv2d) else x
 
 
-def noisy_sum(path, x=X, y=Y, noise=0.0, revision=REVISION, **settings):
+def noisy_sum(path, x=X, y=Y, noise=0.0, **settings):
     """One client's summed gradient in a step whose batch has every sample."""
     model, x = model_and_inputs(path, x)
     options = {"validation": 0, "loss": path.get("loss", CROSS_ENTROPY)}
@@ -77,7 +76,7 @@ def noisy_sum(path, x=X, y=Y, noise=0.0, revision=REVISION, **settings):
     local = fl.PrivateSGD(lr=1, batch=100, steps=1, clip=CLIP, noise_multiplier=noise, secret_noise=False)
     e = fl.Experiment(task=task, net=model, local=local, partition=fl.IID(clients=1), rounds=1, precision="float64")
     e = e.changed(method=path.get("method", fl.FedAvg)()).changed(**settings)
-    plan, executor = ready(e, path.get("executor"), "cpu", revision=revision)
+    plan, executor = ready(e, path.get("executor"), "cpu")
     layout = plan.world.layout
     start = layout.flatten(plan.world.net, plan.world.dtype, plan.world.device)
     return len(y) * layout.real.take(start - run(plan, 1, executor=executor)[0].model)
@@ -125,7 +124,7 @@ def test_the_sum_its_sensitivity_and_its_noise(name):
 
 
 def test_a_flipped_label_gets_the_weight_of_its_new_class():
-    found = noisy_sum({}, attack=fl.LabelFlip(liars=(0,)))
+    found = noisy_sum({}, attack=fl.LabelFlip(malicious=(0,)))
     torch.testing.assert_close(found, factors_of({})[1 - Y] @ clipped(sample_gradients({}, 1 - Y)))
 
 
@@ -154,18 +153,13 @@ def test_unequal_clients_with_a_mitigation_train_as_in_plain_pytorch(method, sco
     torch.testing.assert_close(*models)
 
 
-def test_an_earlier_run_resumes_with_the_weights_before_clipping():
-    found = noisy_sum({}, revision=Change.WEIGHTS_AFTER_CLIPPING.previous_revision)
-    torch.testing.assert_close(found, clipped(CROSS_ENTROPY.weight[Y, None] * sample_gradients({})).sum(0))
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("budget", [{"noise_multiplier": 1.5}, {"epsilon": 3.0}])
 def test_among_equally_large_sampled_clients_the_most_frequent_one_decides_epsilon(budget, tmp_path):
     e = fl.Experiment(
         task=fl.from_arrays(X, Y, test=(X + 1, Y), validation=0, loss=CROSS_ENTROPY),
         partition=fl.IID(clients=4),
-        schedule=fl.Lockstep(sampler=fl.Fixed(m=1)),
+        schedule=fl.Synchronous(sampler=fl.UniformSampler(m=1)),
         local=fl.PrivateSGD(batch=2, steps=3, **budget),
         rounds=9,
     )

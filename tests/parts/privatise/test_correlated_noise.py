@@ -10,8 +10,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.accounting.accountant import Everyone, InTurnSampling, Ledger, PoissonSampling
 from fedlab_widgets.core.random import seeds
-from fedlab_widgets.core.spec.aliases import public_name
-from fedlab_widgets.core.types import Memory, never
+from fedlab_widgets.core.types import PartState, never
 from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
@@ -19,7 +18,7 @@ from fedlab_widgets.parts.privatise import CorrelatedNoise
 from fedlab_widgets.parts.privatise.correlated_ledger import RunLedger
 from fedlab_widgets.parts.privatise.noise_tree_view import tree
 from fedlab_widgets.parts.privatise.prefix_sum_noise import sensitivities, variances
-from fedlab_widgets.parts.schedule import InTurn
+from fedlab_widgets.parts.schedule import RoundRobin
 from fedlab_widgets.runs.privacy.participation import came_as_promised, verify_participation
 
 DP = fl.Mean(weights="uniform", denominator="expected")
@@ -28,19 +27,21 @@ MECHANISMS = ("tree", "honaker", "sqrt")
 
 
 def remembered(round=0):
-    return Memory(shared={"round": torch.tensor(round), "key": KEY})
+    return PartState(shared={"round": torch.tensor(round), "key": KEY})
 
 
 # --- clients in turn ------------------------------------------------------------------------------------------------
 
 def test_clients_come_in_turn():
     # Seven clients, three a round at most: b = ceil(7 / 3) = 3 rounds, positions 0, 1 and 2 modulo 3.
-    sampler, key = InTurn(size=3), seeds.keys(0, "sampling", 1, 0)
+    sampler, key = RoundRobin(size=3), seeds.keys(0, "sampling", 1, 0)
     came = [sampler.draw(7, round, key).tolist() for round in range(1, 6)]
     assert came == [[0, 3, 6], [1, 4], [2, 5], [0, 3, 6], [1, 4]]
-    assert sampler.rate(7) == pytest.approx(1 / 3) and not sampler.certain
-    assert sampler.sampling(7) == InTurnSampling(3) and InTurn(size=9).sampling(7) == Everyone()
-    assert InTurn(size=9).draw(7, 5, key).tolist() == list(range(7)) and InTurn(size=9).rate(7) == 1
+    assert sampler.participation(7).rate == pytest.approx(1 / 3) and not sampler.participation(100).exact
+    assert sampler.participation(7).sampling == InTurnSampling(3)
+    assert RoundRobin(size=9).participation(7).sampling == Everyone()
+    assert RoundRobin(size=9).draw(7, 5,
+                                   key).tolist() == list(range(7)) and RoundRobin(size=9).participation(7).rate == 1
 
 
 def test_fresh_noise_pays_for_each_turn():
@@ -51,7 +52,7 @@ def test_fresh_noise_pays_for_each_turn():
     assert ledger.so_far(3, 11) == ledger.epsilon(3) and ledger.epsilon(0) == 0
     assert Ledger(InTurnSampling(1), 2.0, 1e-5).epsilon(9) == Ledger(Everyone(), 2.0, 1e-5).epsilon(9)
     assert ledger.relation == "add or remove one client" and "once in 5 rounds" in ledger.method
-    z = fl.Gaussian(epsilon=4.0, delta=1e-3).ledger(InTurnSampling(5), 50, 11).noise_multiplier
+    z = fl.CentralDP(epsilon=4.0, delta=1e-3).ledger(InTurnSampling(5), 50, 11).noise_multiplier
     assert z == pytest.approx(math.sqrt(3) * dp.get_sigma_gaussian(4.0, 1e-3), rel=0.004)
     with pytest.raises(ValueError, match="separation is 0"):
         InTurnSampling(0)
@@ -82,15 +83,15 @@ def test_a_target_is_met_exactly():
 
 
 def test_what_has_no_known_participation_is_refused():
-    in_turn = fl.Lockstep(sampler=InTurn(size=2))
-    for sampler in (fl.Poisson(q=0.1), fl.Fixed(m=3)):
-        with pytest.raises(fl.BadInput, match=f"{public_name(type(sampler))} selects .*RoundRobin"):
-            fl.Experiment(privatise=CorrelatedNoise(), aggregate=DP, schedule=fl.Lockstep(sampler=sampler))
+    in_turn = fl.Synchronous(sampler=RoundRobin(size=2))
+    for sampler in (fl.PoissonSampler(q=0.1), fl.UniformSampler(m=3)):
+        with pytest.raises(fl.BadInput, match=f"{type(sampler).__name__} selects .*RoundRobin"):
+            fl.Experiment(privatise=CorrelatedNoise(), aggregate=DP, schedule=fl.Synchronous(sampler=sampler))
     with pytest.raises(fl.BadInput, match="clients at random"):   # as many as there are, of a thousand, is chance
         CorrelatedNoise().ledger(PoissonSampling(0.5), 100, 3)
     with pytest.raises(fl.BadInput, match="cannot calibrate"):
         fl.Experiment(privatise=CorrelatedNoise(), aggregate=fl.Median(), schedule=in_turn)
-    with pytest.raises(fl.BadInput, match="privatise = correlated_noise: noise_multiplier is 0.005"):
+    with pytest.raises(fl.BadInput, match="privatise = CorrelatedNoise: noise_multiplier is 0.005"):
         CorrelatedNoise(noise_multiplier=0.005, delta=0.1).ledger(Everyone(), 10, 1)
     with pytest.raises(fl.BadInput, match="constructed for 3, and more rounds would exceed"):
         CorrelatedNoise().noise(torch.zeros(2), CorrelatedNoise().ledger(Everyone(), 10, 3), 1.0, KEY, remembered(3))
@@ -119,7 +120,7 @@ def test_two_rounds_on_paper(line):
     Client 1 sends 0.1 (2 - w), cut to 0.1 while w < 1. One client is expected a round.
     N_1 = Z_1, N_2 = Z_2 + Z_1 / 2, so round 2 adds Z_2 - Z_1 / 2."""
     plan = line(privatise=CorrelatedNoise(clip=0.1, noise_multiplier=1.0, delta=0.1, secret_noise=False),
-                aggregate=DP, rounds=2, schedule=fl.Lockstep(sampler=InTurn(size=1)))
+                aggregate=DP, rounds=2, schedule=fl.Synchronous(sampler=RoundRobin(size=1)))
     key = seeds.fold(plan.world.keys("privacy noise", 0, 0), 0)
     z = seeds.normals(seeds.fold(key, torch.tensor([1, 2])), 1, torch.float64)[:, 0]
     d = 0.1 * math.sqrt(5 / 4)
@@ -135,7 +136,7 @@ def test_two_rounds_on_paper(line):
 
 def test_a_round_to_which_nobody_comes_releases_noise_only(line):
     plan = line(privatise=CorrelatedNoise(clip=0.1, noise_multiplier=1.0, delta=0.1), aggregate=DP, rounds=3,
-                schedule=fl.Lockstep(dropout=0.999))
+                schedule=fl.Synchronous(dropout=0.999))
     state = run_round(plan, begin(plan), Stacked(2), never)[0]
     assert float(state.model[0]) != 0 and int(state.memory["privatise"].shared["round"]) == 1
 
@@ -146,7 +147,7 @@ def test_live_readings(line):
     for mechanism in MECHANISMS:
         plan = line(privatise=CorrelatedNoise(mechanism=mechanism, delta=0.1, noise_multiplier=1.0), aggregate=DP,
                     rounds=4,
-                    schedule=fl.Lockstep(sampler=InTurn(size=1)))
+                    schedule=fl.Synchronous(sampler=RoundRobin(size=1)))
         shown = plan.experiment.privatise.views(plan, replace(begin(plan), round=3), None)
         assert set(shown) == {"noise"} | ({"tree"} if mechanism != "sqrt" else set())
         here, fresh = shown["noise"].values

@@ -1,10 +1,10 @@
-"""Mechanisms default to a target epsilon, and programs that state their noise in any way keep it."""
+"""Mechanisms default to a target epsilon, which a stated noise replaces."""
 
 import pytest
 
 import fedlab_widgets as fl
 
-MECHANISMS = [fl.Gaussian, fl.AdaptiveClip, fl.DiscreteGaussian, fl.LocalNoise, fl.CorrelatedNoise, fl.PrivateSGD]
+MECHANISMS = [fl.CentralDP, fl.AdaptiveClip, fl.DistributedDP, fl.LocalDP, fl.CorrelatedNoise, fl.PrivateSGD]
 
 
 def budget(part):
@@ -14,16 +14,15 @@ def budget(part):
 @pytest.mark.parametrize("cls", MECHANISMS)
 def test_the_default_and_what_replaces_it(cls):
     assert budget(cls()) == budget(cls(noise_multiplier=None)) == (None, 3)
-    assert budget(cls(epsilon=None)) == budget(cls().model_copy(update={"epsilon": None})) == (1, None)
-    assert budget(cls(noise_multiplier=0)) == budget(cls().model_copy(update={"noise_multiplier": 0})) == (0, None)
-    assert budget(cls(noise_multiplier=2).model_copy(update={"epsilon": None})) == (2, None)
-    assert budget(cls(noise_multiplier=2).model_copy(update={"epsilon": 5})) == (None, 5)
+    assert budget(cls(noise_multiplier=0)) == (0, None)
+    with pytest.raises(fl.BadInput):   # it would state no noise at all
+        cls(epsilon=None)
     for value in (None, 2):
         with pytest.raises(fl.BadInput):
             cls(noise_multiplier=value, epsilon=value)
 
 
-@pytest.mark.parametrize("cls", [fl.Gaussian, fl.PrivateSGD])
+@pytest.mark.parametrize("cls", [fl.CentralDP, fl.PrivateSGD])
 def test_a_subclass_keeps_its_default(cls):
     class Inherits(cls):
         pass
@@ -35,17 +34,12 @@ def test_a_subclass_keeps_its_default(cls):
         epsilon: float | None = 8.0
 
     parts = Inherits(), Inherits(epsilon=3), Noisier(), Noisier(epsilon=None), Targeted(), cls()
-    assert [*map(budget, parts)] == [(1, None), (None, 3), (2, None), (2, None), (None, 8), (None, 3)]
-
-
-def test_clearing_a_recipes_epsilon_gives_its_former_noise():
-    cleared = fl.recipe("dp-fedavg").changed(**{"privatise.epsilon": None})
-    assert cleared.privatise == fl.Gaussian(clip=0.5, noise_multiplier=1)
+    assert [*map(budget, parts)] == [(None, 3), (None, 3), (2, None), (2, None), (None, 8), (None, 3)]
 
 
 @pytest.mark.parametrize(("part", "expected"), [
-    (fl.Gaussian(), (None, 3)), (fl.Gaussian(noise_multiplier=1), (1, None)),
-    (fl.AdaptiveClip(count_noise=0.8), (1, None)), (fl.AdaptiveClip(count_noise=9, epsilon=3), (None, 3))])
+    (fl.CentralDP(), (None, 3)), (fl.CentralDP(noise_multiplier=1), (1, None)),
+    (fl.AdaptiveClip(count_noise=9), (None, 3)), (fl.AdaptiveClip(count_noise=9, epsilon=3), (None, 3))])
 def test_saved_specs_and_exported_code_keep_the_budget(part, expected):
     e, scope = fl.Experiment(privatise=part, aggregate=fl.Mean(weights="uniform", denominator="expected")), {}
     exec(e.to_python(), scope)

@@ -16,9 +16,9 @@ from fedlab_widgets.parts.privatise.discrete_gaussian import discrete_gaussian
 
 ORACLE = json.loads((Path(__file__).parents[2] / "oracles/privacy.json").read_text("utf-8"))["zcdp_to_approx_dp_table"]
 KEYS = seeds.keys(1, "noise", 0, torch.arange(20))
-SUM = fl.Experiment(name="sum", task=fl.Digits(), partition=fl.IID(clients=20), rounds=3, encode=fl.SecureSum(),
+SUM = fl.Experiment(name="sum", task=fl.Digits(), partition=fl.IID(clients=20), rounds=3, encode=fl.SecureAggregation(),
                     aggregate=fl.Mean(weights="uniform", denominator="expected"),
-                    privatise=fl.DiscreteGaussian(clip=0.5, noise_multiplier=1.0))
+                    privatise=fl.DistributedDP(clip=0.5, noise_multiplier=1.0))
 
 
 def test_noise_has_the_chances_of_the_formula():
@@ -42,7 +42,7 @@ def test_the_sum_holds_the_noise_that_the_account_counts_on():
     plan = plan_of(SUM)
     step, width = 2.0**-20, 4810
     zeros = torch.zeros(20, width, dtype=torch.int32)
-    noise = SUM.privatise.summand(zeros, KEYS, plan.ledger, step, 20).double().sum(0) * step
+    noise = SUM.privatise._with_noise(zeros, KEYS, plan.ledger, step, 20).double().sum(0) * step
     assert noise.std() == pytest.approx(0.5, rel=0.05)
 
 
@@ -61,7 +61,7 @@ def test_epsilon_grows_by_the_round_and_a_target_is_met():
 
 
 @pytest.mark.parametrize("change, said", [
-    ({"encode": "update"}, "set encode to 'SecureAggregation'"), ({"schedule.dropout": 0.1}, "set it to 0"),
+    ({"encode": "uncompressed"}, "set encode to 'SecureAggregation'"), ({"schedule.dropout": 0.1}, "set it to 0"),
     ({"encode.bits": 16, "encode.fraction": 2}, "set it to 9 or more")])
 def test_what_it_needs(change, said):
     with pytest.raises(fl.BadInput, match=said):

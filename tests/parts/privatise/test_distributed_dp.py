@@ -8,14 +8,14 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.contracts.toy import plan_of, run
 from fedlab_widgets.core.accounting.accountant import Everyone, FixedSampling, PoissonSampling
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.parts.privatise.quantisation import conditionally_rounded, rotated, rounded_norm_bound
+from tests.small_recipes import small_recipe
 
 KEYS = seeds.keys(0, "test", 0, torch.arange(2000))
-SUM = former_recipe("distributed-dp").changed(task="digits", partition=fl.IID(clients=20), rounds=1,
+SUM = small_recipe("distributed-dp").changed(task="digits", partition=fl.IID(clients=20), rounds=1,
                                               local=fl.SGD(steps=2), **{"privatise.noise_multiplier": 1.0})
 
 
@@ -51,7 +51,7 @@ def test_an_unclipped_update_is_rounded_once():
                                      {"local": fl.Streaming(steps=2, fragments=2, overlap=0), "rounds": 1}])
 def test_without_noise_it_is_the_clipped_mean(changes):
     e = SUM.changed(**{"rounds": 2} | changes | {"privatise.noise_multiplier": 0.0, "privatise.clip": 0.05})
-    plain = e.changed(encode="update", privatise=fl.Gaussian(clip=0.05, noise_multiplier=0))
+    plain = e.changed(encode="uncompressed", privatise=fl.CentralDP(clip=0.05, noise_multiplier=0))
     assert torch.allclose(*(run(plan_of(each), e.rounds)[0].model for each in (e, plain)), atol=2e-6)
 
 
@@ -63,7 +63,7 @@ def test_the_result_does_not_depend_on_the_chunk_size():
 
 @pytest.mark.parametrize("sampling", [FixedSampling(19, 20), PoissonSampling(0.9, 15, 20)])
 def test_a_bounded_cohort_needs_twice_the_noise(sampling):
-    part = fl.DiscreteGaussian(epsilon=4.0)
+    part = fl.DistributedDP(epsilon=4.0)
     bounded, full = (part.ledger(each, 20, 5) for each in (sampling, Everyone()))
     assert bounded.noise_multiplier == pytest.approx(2 * full.noise_multiplier, rel=0.003)
     assert bounded.relation == "replace one client"
@@ -85,7 +85,7 @@ def test_a_sum_that_could_wrap_around_is_refused(changes):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("part", [fl.DiscreteGaussian(delta=0.5), fl.LocalNoise(delta=0.5)])
+@pytest.mark.parametrize("part", [fl.DistributedDP(delta=0.5), fl.LocalDP(delta=0.5)])
 def test_a_large_delta_is_pointed_out(part):
     assert any("is not below 1 / 20 clients" in note for note in plan_of(SUM.changed(privatise=part)).notes)
 

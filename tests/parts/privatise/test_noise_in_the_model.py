@@ -40,7 +40,7 @@ def deviation(local, privatise):
 @pytest.mark.parametrize("name", NAMES)
 def test_fresh_noise(name):
     """Four draws of deviation 1 make 2; where halves of the weights take turns, two make 1.41."""
-    found, notes = deviation(LOCAL[name], fl.Gaussian)
+    found, notes = deviation(LOCAL[name], fl.CentralDP)
     due = math.sqrt(ROUNDS / 2 if name == "in turn" else ROUNDS)
     assert found == pytest.approx(due, rel=0.05) or found > due and "noisier" in notes
 

@@ -9,8 +9,6 @@ import torch
 from torch import nn
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.revisions import Change
-from fedlab_widgets.compat.sweep_versions import _trained_differently
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.core.accounting.sampled_gaussian import step_loss
 from fedlab_widgets.core.data.public_sizes import KEPT
@@ -20,6 +18,7 @@ from fedlab_widgets.experiments.privacy_choice import without_dp_sgd
 from fedlab_widgets.parts.local.noise_level import noise_per_weight
 from fedlab_widgets.parts.local.private_loop import PrivateRound
 from fedlab_widgets.runs.preparation import ready
+from fedlab_widgets.stored.sweep_versions import _trained_differently
 from fedlab_widgets.widgets.state.run_changes import relation
 
 from .test_class_weights import CLIP, CROSS_ENTROPY, X, Y, closure, model_and_inputs, noisy_sum, sample_gradients
@@ -115,12 +114,17 @@ def test_settings_and_refusals():
 def sampled(sampler, **settings):
     task = fl.from_arrays(X, Y, Y, client=[0] * 8 + [1] * 8 + [2] * 12 + [3] * 12, test=(X + 1, Y, Y), validation=0)
     local = fl.Adam(batch=4, steps=2).private(epsilon=3)
-    return fl.Experiment(task=task, local=local, schedule=fl.Lockstep(sampler=sampler), rounds=8).changed(**settings)
+    return fl.Experiment(task=task, local=local, schedule=fl.Synchronous(sampler=sampler), rounds=8).changed(**settings)
 
 
 @pytest.mark.parametrize(
     "sampler",
-    [fl.InTurn(size=1), fl.Poisson(q=0.3), fl.BySize(m=1), pytest.param(fl.Fixed(m=2), marks=pytest.mark.release)],
+    [
+        fl.RoundRobin(size=1),
+        fl.PoissonSampler(q=0.3),
+        fl.BySize(m=1),
+        pytest.param(fl.UniformSampler(m=2), marks=pytest.mark.release),
+    ],
     ids=repr,
 )
 def test_sampled_clients_spend_the_target_by_the_noise_and_the_steps_that_they_took(sampler, tmp_path):
@@ -148,7 +152,7 @@ def test_sampled_clients_spend_the_target_by_the_noise_and_the_steps_that_they_t
 
 @pytest.mark.slow
 def test_statistics_share_that_target_and_an_extension_is_refused(tmp_path):
-    done = fl.run(sampled(fl.InTurn(size=1), fairness=fl.ParityPrices()), tmp_path / "run")
+    done = fl.run(sampled(fl.RoundRobin(size=1), fairness=fl.ParityPrices()), tmp_path / "run")
     before = fl.client_epsilons(done)
     assert before.epsilon.between(2.99, 3).all()
     with pytest.raises(fl.BadInput, match="budget"):
@@ -157,15 +161,14 @@ def test_statistics_share_that_target_and_an_extension_is_refused(tmp_path):
 
 
 @pytest.mark.slow
-def test_earlier_runs_and_a_users_sampler_plan_for_all_rounds():
-    class Unrepeatable(fl.Fixed):
+def test_a_users_sampler_plans_for_all_rounds():
+    class Unrepeatable(fl.UniformSampler):
         pass
 
-    def planned(sampler, **options):
-        return ready(sampled(sampler), None, "cpu", **options)[0].world.planned_rounds
+    def planned(sampler):
+        return ready(sampled(sampler), None, "cpu")[0].world.planned_rounds
 
-    assert planned(fl.InTurn(size=1)).tolist() == [2] * 4
-    assert planned(fl.InTurn(size=1), revision=Change.PLANNED_PARTICIPATION.previous_revision) is None
+    assert planned(fl.RoundRobin(size=1)).tolist() == [2] * 4
     assert planned(Unrepeatable(m=1)) is None
 
 
@@ -238,7 +241,7 @@ def test_the_quick_distribution_of_a_step_is_the_librarys(rate, multiplier, widt
         ({"local": fl.PrivateSGD(clip=2)}, False),
         ({"local": fl.PrivateSGD(clip=1)}, True),
         ({"local": fl.PrivateSGD(clip=2), "fairness": fl.FairThresholds()}, True),
-        ({"local": fl.PrivateSGD(clip=2), "schedule": fl.Lockstep(sampler=fl.Fixed(m=2))}, True),
+        ({"local": fl.PrivateSGD(clip=2), "schedule": fl.Synchronous(sampler=fl.UniformSampler(m=2))}, True),
     ],
 )
 def test_a_sweep_marks_the_earlier_runs_that_may_have_trained_differently(settings, is_marked):

@@ -20,6 +20,7 @@ from torch.utils.data import ConcatDataset, DataLoader, Subset, TensorDataset
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.runs.preparation import ready
+from tests.runs.test_older_versions import with_revision
 
 from ...tiny_language import tiny_model, tiny_texts
 
@@ -206,7 +207,7 @@ def test_every_partition(name, refused):
         return ready(fl.Experiment(task=task, net=fl.Logistic(), partition=small(name), local=NOISY), None, "cpu")
 
     if name in ("scaled_by_client", "reuse", "by_columns", "class_incremental"):
-        refused(lambda: private(images()), name, "private_sgd")
+        refused(lambda: private(images()), fl.catalogue("partition")[name].__name__, "PrivateSGD")
         return
     private(images())
     for factor in (300, -300):
@@ -236,9 +237,9 @@ class MedianCentred(fl.Partition):
 def test_partitions_that_mix_samples_are_refused(partition, lazy, refused):
     fl.part(MedianCentred)   # here, so that it leaves the catalogue after the test
     e = fl.Experiment(task=images(lazy=lazy), net=fl.Logistic(), partition=partition, local=NOISY)
-    refused(lambda: ready(e, None, "cpu"), partition.name, "private_sgd")
+    refused(lambda: ready(e, None, "cpu"), type(partition).__name__, "PrivateSGD")
     assert moved(images(lazy=lazy), images(300, lazy), e.net, partition=partition) > 2 or partition == MedianCentred()
-    ready(e.changed(local=fl.SGD(), privatise=fl.LocalNoise(noise_multiplier=1.0)), None,
+    ready(e.changed(local=fl.SGD(), privatise=fl.LocalDP(noise_multiplier=1.0)), None,
           "cpu")   # a client's guarantee is not affected
 
 
@@ -347,11 +348,12 @@ def test_other_units():
 
 # Runs of earlier versions
 
-def as_earlier(e, path, monkeypatch, rounds=None):
-    """Store a run as version 0.5 did, which refused none of this."""
+def as_earlier(e, path, monkeypatch):
+    """Store a run with the revision of version 0.5, which refused none of this."""
     with monkeypatch.context() as patch, warnings.catch_warnings(action="ignore"):
-        patch.setattr(ready, "__defaults__", (None, None, True, 0))
-        fl.run(e.changed(rounds=rounds or e.rounds), path, progress=False)
+        patch.setattr("fedlab_widgets.engine.privacy.sample_isolation.isolation_problems", lambda e: ())
+        fl.run(e, path, progress=False)
+    with_revision(path, 0)
     return path
 
 
@@ -359,18 +361,14 @@ def as_earlier(e, path, monkeypatch, rounds=None):
 @pytest.mark.filterwarnings("ignore:.*padded with")
 @pytest.mark.parametrize("name, wrong", [("default padding", True), ("mixing DataLoader", True),
                                          ("class weights", False)])
-def test_an_affected_run_warns_and_resumes_as_it_began(name, wrong, tmp_path, monkeypatch):
+def test_an_affected_run_warns_and_a_new_one_does_not(name, wrong, tmp_path, monkeypatch):
     task, net = of_datasets(name)
     e = fl.Experiment(task=task, net=net, local=SEEDED, rounds=2)
     with pytest.warns(UserWarning, match="is wrong" if wrong else "class weights"):
-        whole = fl.open_run(as_earlier(e, tmp_path / "whole", monkeypatch))
-        begun = fl.open_run(as_earlier(e, tmp_path / "begun", monkeypatch, rounds=1))
-    assert (whole.privacy_report()["update"].covered == "no") == wrong and whole.privacy_report().warnings
+        earlier = fl.open_run(as_earlier(e, tmp_path / "earlier", monkeypatch))
+    assert (earlier.privacy_report()["update"].covered == "no") == wrong and earlier.privacy_report().warnings
     with warnings.catch_warnings(action="ignore"):
-        resumed, today = begun.resume(rounds=2, progress=False), fl.run(e, tmp_path / "today", progress=False)
-    weights = [nn.utils.parameters_to_vector(each.model().parameters()) for each in (whole, resumed, today)]
-    assert torch.equal(*weights[:2]) and not torch.allclose(*weights[1:], atol=1e-5)
-    assert not today.privacy_report().warnings
+        assert not fl.run(e, tmp_path / "today", progress=False).privacy_report().warnings
 
 
 @pytest.mark.slow

@@ -76,7 +76,7 @@ def emptied(plan):
 
 def client_emptied(plan):
     """Where the server sees who participates, the target stays and has no samples, unless another takes its place."""
-    if displaces(plan.experiment.schedule.sampling(CLIENTS)):
+    if displaces(plan.experiment.schedule.participation(CLIENTS).sampling):
         return client_removed(plan)
     return emptied(plan), nullcontext()
 
@@ -121,7 +121,7 @@ def clips(ledger):
 
 def central(plan, seen):
     part, cls = plan.experiment.privatise, type(plan.experiment.privatise)
-    noise, learn = cls.noise, getattr(cls, "learn", None)
+    noise, learn = cls.noise, getattr(cls, "_with_next_clip", None)
 
     def noised(self, total, ledger, sensitivity, key, mine):
         if cls is fl.RowNoise:
@@ -135,7 +135,7 @@ def central(plan, seen):
         seen.append(count.double() / (0.5 * clips(ledger)))
         return learn(self, torch.zeros_like(count), ledger, key, mine)
 
-    return patch.multiple(cls, noise=noised, **({"learn": counted} if cls is fl.AdaptiveClip else {}))
+    return patch.multiple(cls, noise=noised, **({"_with_next_clip": counted} if cls is fl.AdaptiveClip else {}))
 
 
 def distributed(plan, seen):
@@ -143,17 +143,17 @@ def distributed(plan, seen):
         seen.append(numbers.double().sum(0) / (self.integer_norm(step, numbers.shape[1]) * clips(ledger)))
         return torch.zeros_like(numbers).index_fill(0, torch.tensor(0), 50)
 
-    return patch.object(fl.DiscreteGaussian, "summand", summand)
+    return patch.object(fl.DistributedDP, "_with_noise", summand)
 
 
 def local(plan, seen):
-    client = fl.LocalNoise.client
+    client = fl.LocalDP._with_noise
 
     def noised(self, rows, keys, ledger):
         seen.append(client(self, rows, keys, replace(ledger, noise_multiplier=0)).double() / (2 * self.clip))
         return client(self, torch.zeros_like(rows), keys, ledger)
 
-    return patch.object(fl.LocalNoise, "client", noised)
+    return patch.object(fl.LocalDP, "_with_noise", noised)
 
 
 @contextmanager
@@ -251,20 +251,20 @@ def synthetic(name):
                                    **{"server.generations": 2, "privatise.noise_multiplier": 0.5})
 
 
-SECURE = fl.SecureSum(bits=16, fraction=12)   # steps so coarse that rounding matters
+SECURE = fl.SecureAggregation(bits=16, fraction=12)   # steps so coarse that rounding matters
 UNIT = {"noise_multiplier": 1.0}   # a target would have to be calibrated
 MECHANISMS = {   # name: experiment, noise step, neighbour, order of the norm
-    "gaussian": (lambda: base(privatise=fl.Gaussian(clip=CLIP, **UNIT)), central, client_removed, 2),
-    "gaussian, secure": (lambda: base(privatise=fl.Gaussian(clip=CLIP, **UNIT), encode=SECURE), central,
+    "gaussian": (lambda: base(privatise=fl.CentralDP(clip=CLIP, **UNIT)), central, client_removed, 2),
+    "gaussian, secure": (lambda: base(privatise=fl.CentralDP(clip=CLIP, **UNIT), encode=SECURE), central,
                          client_removed, 2),
     "adaptive clip": (lambda: base(privatise=fl.AdaptiveClip(start=CLIP, **UNIT)), central, client_removed, 2),
     "correlated": (lambda: base(privatise=fl.CorrelatedNoise(clip=CLIP, **UNIT)), central, client_removed, 2),
-    "distributed": (lambda: base(privatise=fl.DiscreteGaussian(clip=CLIP, noise_multiplier=3), encode=SECURE),
+    "distributed": (lambda: base(privatise=fl.DistributedDP(clip=CLIP, noise_multiplier=3), encode=SECURE),
                     distributed, client_emptied, 2),
-    "distributed, nearest": (lambda: base(encode=SECURE, privatise=fl.DiscreteGaussian(
+    "distributed, nearest": (lambda: base(encode=SECURE, privatise=fl.DistributedDP(
         clip=CLIP, noise_multiplier=3, rotate=False, rounding="nearest")), distributed, client_emptied, 2),
-    "local gaussian": (lambda: base(privatise=fl.LocalNoise(clip=CLIP, **UNIT)), local, client_replaced, 2),
-    "local laplace": (lambda: base(privatise=fl.LocalNoise(clip=CLIP, mechanism="laplace", **UNIT)), local,
+    "local gaussian": (lambda: base(privatise=fl.LocalDP(clip=CLIP, **UNIT)), local, client_replaced, 2),
+    "local laplace": (lambda: base(privatise=fl.LocalDP(clip=CLIP, mechanism="laplace", **UNIT)), local,
                       client_replaced, 1),
     "dp-sgd": (lambda: base(local=fl.PrivateSGD(clip=CLIP, steps=2, batch=64, noise_multiplier=1.0)), dp_sgd,
                sample_replaced, 2),
@@ -274,7 +274,8 @@ MECHANISMS = {   # name: experiment, noise step, neighbour, order of the norm
     "label": (lambda: base(local=fl.BagSGD(bag=2, epsilon=1.0)), bags, label_replaced, 1),
     "synthetic": (lambda: synthetic("private-gsd"), central, sample_replaced, 2),
     "synthetic, adaptive": (lambda: synthetic("private-gsd-adaptive"), central, sample_replaced, 2),
-    "votes": (lambda: fl.recipe("dp-opt").changed(rounds=2, schedule=fl.Lockstep(), partition=fl.IID(clients=CLIENTS)),
+    "votes": (lambda: fl.recipe("dp-opt").changed(rounds=2, schedule=fl.Synchronous(),
+                                                  partition=fl.IID(clients=CLIENTS)),
               central, client_removed, 1),
     "heavy hitters": (lambda: fl.recipe("heavy-hitters").changed(
         task=fl.from_arrays(np.random.default_rng(0).integers(0, 2, (120, 4)).astype(float), np.arange(120) % 2,
@@ -284,9 +285,10 @@ MECHANISMS = {   # name: experiment, noise step, neighbour, order of the norm
         task=fl.LinearBandit(silos=CLIENTS, users=20, arms=3, dimension=2), rounds=ROUNDS,
         **{"local.batch": 4, "local.fresh": False, "local.privacy": "shuffle"}), bandit, sample_replaced, 2),
 }
-SAMPLERS = {"full": {}, "fixed": {"sampler": fl.Fixed(m=6)}, "poisson": {"sampler": fl.Poisson(q=0.9)},
-            "sparse": {"sampler": fl.Poisson(q=0.3)}, "capped": {"sampler": fl.Poisson(q=0.99, cap=6)},
-            "in turn": {"sampler": fl.InTurn(size=4)}, "dropout": {"sampler": fl.Poisson(q=0.9), "dropout": 0.3}}
+SAMPLERS = {"full": {}, "fixed": {"sampler": fl.UniformSampler(m=6)}, "poisson": {"sampler": fl.PoissonSampler(q=0.9)},
+            "sparse": {"sampler": fl.PoissonSampler(q=0.3)}, "capped": {"sampler": fl.PoissonSampler(q=0.99, cap=6)},
+            "in turn": {"sampler": fl.RoundRobin(size=4)},
+            "dropout": {"sampler": fl.PoissonSampler(q=0.9), "dropout": 0.3}}
 WEIGHTINGS = {"uniform": {}, "capped": {"aggregate.weights": "capped"}, "samples": {"aggregate.weights": "samples"},
               "cohort": {"aggregate.denominator": "cohort"}}
 PARTITIONS = {"default": {}, "quantity": {"partition": fl.Quantity(clients=CLIENTS, min_rows=8)},
@@ -318,7 +320,7 @@ def moved(mechanism, changes, stored=False, is_secret=False):
         e = make().changed(**changes)
         e = e if is_secret else with_seeded_noise(e)
         if e.attack is not None:
-            e = e.changed(**{"attack.liars": (5, 6, 7)})
+            e = e.changed(**{"attack.malicious": (5, 6, 7)})
         plan = prepare(e, world_of(e, torch.device("cpu")), stored=stored)
     except fl.BadInput:
         return None
@@ -364,7 +366,7 @@ def test_secret_noise_keeps_the_sensitivity(mechanism):
 
 def crossed(rows):
     """Settings from the names of a sampler, a weighting and a partition."""
-    return [{"schedule": fl.Lockstep(**SAMPLERS[sampler])} | WEIGHTINGS[weighting] | PARTITIONS[partition]
+    return [{"schedule": fl.Synchronous(**SAMPLERS[sampler])} | WEIGHTINGS[weighting] | PARTITIONS[partition]
             for sampler, weighting, partition in rows]
 
 
@@ -414,24 +416,25 @@ AT_EACH_STAGE = ("reweigh", "parity_prices", "fair_thresholds")   # statistics b
     pytest.param("distributed", AT_EACH_STAGE, marks=pytest.mark.release)])
 def test_mitigations_are_accepted_and_bounded_with_client_sampling(mechanism, mitigations):
     for fairness in mitigations:
-        assert 0.1 < moved(mechanism, {"fairness": fairness, "schedule.sampler": fl.Fixed(m=6)}) <= SLACK, fairness
+        assert 0.1 < moved(mechanism,
+                           {"fairness": fairness, "schedule.sampler": fl.UniformSampler(m=6)}) <= SLACK, fairness
 
 
 @pytest.mark.release
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_every_other_part(mechanism):
     own = MECHANISMS[mechanism][0]()
-    kept = {"local"} if own.local.own_account else {"encode"} if own.encode.name == "secure_sum" else set()
+    kept = {"local"} if own.local.own_account else {"encode"} if own.encode.name == "secure_aggregation" else set()
     assert violations(mechanism, [changes for changes in OTHER_PARTS if not kept & changes.keys()]) == {}
 
 
 @pytest.mark.parametrize("mechanism, changes", [
     ("gaussian", {"attack": "alie"}), pytest.param("synthetic", PARTITIONS["reuse"], marks=pytest.mark.release),
-    pytest.param("gaussian, secure", {"schedule": fl.Lockstep(**SAMPLERS["dropout"])}, marks=pytest.mark.release)])
+    pytest.param("gaussian, secure", {"schedule": fl.Synchronous(**SAMPLERS["dropout"])}, marks=pytest.mark.release)])
 def test_what_is_refused_would_exceed_the_sensitivity(mechanism, changes):
     assert moved(mechanism, changes) is None
     assert max(moved(mechanism, changes | {"seed": seed}, stored=True) for seed in range(4)) > 1.2
 
 
 def test_a_fixed_cohort_needs_its_two_clips():
-    assert 0.6 < moved("distributed", {"schedule": fl.Lockstep(**SAMPLERS["fixed"])}) <= SLACK
+    assert 0.6 < moved("distributed", {"schedule": fl.Synchronous(**SAMPLERS["fixed"])}) <= SLACK

@@ -37,7 +37,8 @@ def open_run():
     return scores(FEW_LABELS.changed(probe=(fl.GradientInversion(), *NEW)))
 
 
-@pytest.fixture(scope="module", params=[{"encode": "secure_sum"}, {"local": NOISE}], ids=["secure sum", "noise"])
+@pytest.fixture(scope="module", params=[{"encode": "secure_aggregation"}, {"local": NOISE}],
+                ids=["secure sum", "noise"])
 def defended(request):
     return scores(FEW_LABELS.changed(**request.param))
 
@@ -103,7 +104,7 @@ def test_labels_that_sink_deep_are_missing():
 
 
 def test_labels_are_found_and_hidden_by_a_secure_sum(open_run):
-    hidden = scores(FEW_LABELS.changed(encode="secure_sum"))
+    hidden = scores(FEW_LABELS.changed(encode="secure_aggregation"))
     assert open_run["labels_right"] > 0.85 > 0.7 > hidden["labels_right"]
     assert open_run["labels_right_if_all"] < 0.5
 
@@ -122,7 +123,8 @@ def test_shares_are_those_of_the_mix_that_was_sent():
 
 
 def test_shares_are_found_and_hidden_by_a_secure_sum(open_run):
-    assert open_run["property_error"] < 2 < 10 < scores(FEW_LABELS.changed(encode="secure_sum"))["property_error"]
+    masked = scores(FEW_LABELS.changed(encode="secure_aggregation"))
+    assert open_run["property_error"] < 2 < 10 < masked["property_error"]
 
 
 # --- who was in the training data -----------------------------------------------------------------------------------
@@ -130,7 +132,8 @@ def test_shares_are_found_and_hidden_by_a_secure_sum(open_run):
 def test_models_that_learn_by_heart_tell_their_rows():
     e = FEW_LABELS.changed(probe="membership_inference", partition=fl.IID(clients=40), local=fl.SGD(epochs=20, batch=8))
     plain, noised, hidden = (scores(some)["membership_auc"] for some in (
-        e, e.changed(local=fl.PrivateSGD(epochs=20, batch=8, noise_multiplier=4)), e.changed(encode="secure_sum")))
+        e, e.changed(local=fl.PrivateSGD(epochs=20, batch=8, noise_multiplier=4)),
+        e.changed(encode="secure_aggregation")))
     assert plain > 0.7 > 0.65 > noised and hidden == pytest.approx(0.5, abs=0.1)
 
 
@@ -143,9 +146,9 @@ def test_found_rows_are_told_only_where_a_hundred_are_held_out(open_run):
 # --- words ----------------------------------------------------------------------------------------------------------
 
 @pytest.mark.parametrize(("probe", "change", "words"), [
-    ("imprint", {"net": "logistic"}, ("probe = imprint", "net = logistic", "choose net=mlp")),
-    ("property_inference", {}, ("probe.of = 'group'", "task = digits", "set it to 'label'")),
-    ("membership_inference", {"partition": fl.IID(clients=700)}, ("partition = iid", "hold one out", "fewer clients")),
+    ("imprint", {"net": "logistic"}, ("probe = Imprint", "net = Logistic", "choose net=mlp")),
+    ("property_inference", {}, ("probe.of = 'group'", "task = Digits", "set it to 'label'")),
+    ("membership_inference", {"partition": fl.IID(clients=700)}, ("partition = IID", "hold one out", "fewer clients")),
 ], ids=lambda value: value if isinstance(value, str) else "")
 def test_what_a_probe_cannot_read_is_refused(refused, probe, change, words):
     refused(lambda: toy.plan_of(FEW_LABELS.changed(probe=probe, **change)), *words)
@@ -153,7 +156,8 @@ def test_what_a_probe_cannot_read_is_refused(refused, probe, change, words):
 
 def test_only_updates_are_read(refused):
     for local in ("seeded_steps", "forward_gradients"):
-        refused(lambda local=local: FEW_LABELS.changed(local=local), "probe = imprint", f"local = {local}", "'sgd'")
+        refused(lambda local=local: FEW_LABELS.changed(local=local), "probe = Imprint",
+                f"local = {fl.catalogue('local')[local].__name__}", "'sgd'")
 
 
 @pytest.mark.parametrize("e", [FEW_LABELS, fl.Experiment(rounds=1, probe=(*NEW[:2], fl.PropertyInference(), NEW[3]))],

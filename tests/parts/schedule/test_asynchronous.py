@@ -8,7 +8,7 @@ from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.parts.schedule import Buffer, FixedTick
+from fedlab_widgets.parts.schedule import BufferedAsync, FixedTick
 from fedlab_widgets.parts.schedule.virtual_clock import arrivals, durations, first, longest, ranked, ticks
 
 TEN = tuple((1.0, i % 3, i) for i in range(10))   # ten clients with one row each
@@ -67,7 +67,7 @@ def test_ticks_on_paper(line):
     # What the others bring in round 2 was begun on the first model, what the fast one brings on that of round 1.
     assert [c.versions.tolist() for c in said[:3]] == [[0], [1 if i == fast else 0 for i in range(3)], [2]]
     assert said[1].weights.tolist() == [1 if i == fast else 2 for i in range(3)]
-    assert plan.experiment.schedule.rate(3) * 3 == pytest.approx(1 / 2 + 1 / 2 + 1)
+    assert plan.experiment.schedule.participation(3).rate * 3 == pytest.approx(1 / 2 + 1 / 2 + 1)
     assert plan.expected == 3
 
 
@@ -75,7 +75,7 @@ def test_a_round_a_report_on_paper(line):
     """Two clients that take 1 and 0.4, one step each, w0 = 0. Steps from w: client 0 by 0.05 - 0.25 w, client 1 by
     0.2 - 0.1 w. Client 1 comes at 0.4 and 0.8, client 0 at 1.0 (from w0), client 1 at 1.2 (from w2):
     w1 = 0.2, w2 = 0.2 + 0.18 = 0.38, w3 = 0.38 + 0.05 = 0.43, w4 = 0.43 + 0.2 - 0.038 = 0.592."""
-    plan = apart(line, schedule=Buffer(size=1, spread=0.6, weights="identical"), rounds=4)
+    plan = apart(line, schedule=BufferedAsync(size=1, spread=0.6, weights="identical"), rounds=4)
     assert durations(plan.world, plan.experiment.schedule).tolist() == [1, 0.4]
     state, said = told(plan, 4)
     assert [(c.ids.tolist(), c.time) for c, _ in said] == [([1], 0.4), ([1], 0.8), ([0], 1.0), ([1], 1.2)]
@@ -95,8 +95,9 @@ def test_unbiased_steps_on_paper(line):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("schedule, rounds", [
-    (FixedTick(every=0.5), 40), (FixedTick(every=0.2, slow=0.2), 1000), (Buffer(size=1), 300), (Buffer(size=3), 100),
-    (Buffer(size=5, slow=0.1), 60)])
+    (FixedTick(every=0.5), 40), (FixedTick(every=0.2, slow=0.2), 1000), (BufferedAsync(size=1), 300),
+    (BufferedAsync(size=3), 100),
+    (BufferedAsync(size=5, slow=0.1), 60)])
 def test_unbiased_weights_are_unbiased(line, schedule, rounds):
     """Sum over rounds of what client i counts, over all, is its share 1/10; identical weights favour the fast."""
     def share(schedule):
@@ -117,7 +118,7 @@ def test_unbiased_weights_are_unbiased(line, schedule, rounds):
 
 def test_frequencies_of_single_reports_are_the_closed_form(line):
     """Asynchronous FedAvg: client i makes (1 / tau_i) / sum_j (1 / tau_j) of all reports, in the long run."""
-    plan = apart(line, TEN, schedule=Buffer(size=1), rounds=4000)
+    plan = apart(line, TEN, schedule=BufferedAsync(size=1), rounds=4000)
     units = durations(plan.world, plan.experiment.schedule)
     often, _ = arrivals(plan.world, plan.experiment.schedule, 1, 0.0)
     assert torch.allclose(often, 1 / units / (1 / units).sum(), atol=11 / 4000)   # each is at most one report behind
@@ -125,7 +126,7 @@ def test_frequencies_of_single_reports_are_the_closed_form(line):
 
 @pytest.mark.slow
 def test_what_is_played_through_is_what_comes(line):
-    schedule = Buffer(size=3, slow=0.2, staleness=0.5)
+    schedule = BufferedAsync(size=3, slow=0.2, staleness=0.5)
     plan = apart(line, TEN, schedule=schedule, rounds=25)
     said = [c for c, _ in told(plan, 25)[1]]
     count, weight = torch.zeros(2, 10, dtype=torch.float64)
@@ -149,9 +150,9 @@ def test_the_discount_on_stale_work(line):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("schedule", [FixedTick(every=1.0, spread=0.0), FixedTick(every=1.0), Buffer(size=10)])
+@pytest.mark.parametrize("schedule", [FixedTick(every=1.0, spread=0.0), FixedTick(every=1.0), BufferedAsync(size=10)])
 def test_waiting_for_all_is_being_in_step(line, schedule):
-    """A tick as long as the slowest takes, or a buffer of all: the rounds of Lockstep, bit for bit."""
+    """A tick as long as the slowest takes, or a buffer of all: the rounds of Synchronous, bit for bit."""
     one = told(apart(line, TEN, schedule=schedule, rounds=3), 3)[0]
     two = told(line(TEN, seed=FAST_IS_1, rounds=3), 3)[0]
     assert torch.equal(one.model, two.model) and one.time == two.time == 3
@@ -177,17 +178,17 @@ def test_how_long_a_round_in_step_lasts(line):
 
 
 def test_what_is_refused(line):
-    with pytest.raises(fl.BadInput, match="distribute = broadcast does not store; set distribute to 'last_sent'"):
+    with pytest.raises(fl.BadInput, match="distribute = Broadcast does not store; set distribute to 'last_sent'"):
         line(schedule=FixedTick())
     with pytest.raises(fl.BadInput, match="schedule.size = 5 is more than the 2 clients"):
-        apart(line, schedule=Buffer(size=5))
+        apart(line, schedule=BufferedAsync(size=5))
     with pytest.raises(fl.BadInput, match="schedule = BufferedAsync"):
-        apart(line, schedule=Buffer(size=2), privatise=fl.Gaussian(),
+        apart(line, schedule=BufferedAsync(size=2), privatise=fl.CentralDP(),
               aggregate=fl.Mean(weights="uniform", denominator="expected"))
 
 
 def test_what_is_shown_and_what_it_costs(line):
-    plan = apart(line, schedule=Buffer(size=1, spread=0.6), rounds=4)
+    plan = apart(line, schedule=BufferedAsync(size=1, spread=0.6), rounds=4)
     state, seen, down, up = begin(plan), [], 0, 0
     for _ in range(4):
         state, events = run_round(plan, state, Stacked(10), never)

@@ -16,13 +16,13 @@ from fedlab_widgets.studies.tune import _trial
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 X, CLIENT = torch.randn(500, 4, generator=torch.Generator().manual_seed(0)), torch.arange(400) // 40
 Y = (X[:, 0] > 0).long()
-UNSEEN = sorted({*range(10)} - {*fl.Lockstep(unseen=0.3).eligible(10)})
+UNSEEN = sorted({*range(10)} - {*fl.Synchronous(unseen=0.3).participation(10).eligible})
 COLUMNS = ["unseen_zero_shot", "unseen_client"]
 
 
 def setting(x=X, y=Y, **changes):
     task = fl.from_arrays(x[:400], y[:400], client=CLIENT, group=CLIENT % 2, test=(X[400:], y[400:], Y[400:]))
-    return fl.Experiment(task=task, net=fl.MLP(hidden=(5,)), schedule=fl.Lockstep(unseen=0.3), rounds=2,
+    return fl.Experiment(task=task, net=fl.MLP(hidden=(5,)), schedule=fl.Synchronous(unseen=0.3), rounds=2,
                          local=fl.SGD(epochs=1), evaluate=fl.Evaluation(readings=(fl.Accuracy(),))).changed(**changes)
 
 
@@ -71,11 +71,11 @@ def test_adaptation_is_plain_sgd_whatever_the_method():
 
 @pytest.mark.parametrize("share, left", [(0, 10), (0.01, 9), (0.3, 7), (0.99, 1)])
 def test_the_count(share, left):
-    assert len(fl.Lockstep(unseen=share).eligible(10)) == left
+    assert len(fl.Synchronous(unseen=share).participation(10).eligible) == left
 
 
 def test_listed_clients_are_evaluated_separately_only_on_request():
-    e = setting(schedule=fl.Lockstep(clients=fl.Lockstep(unseen=0.3).eligible(10)))
+    e = setting(schedule=fl.Synchronous(clients=fl.Synchronous(unseen=0.3).participation(10).eligible))
     assert "unseen_client" not in last(e) and "unseen" not in e.to_json() and "adapt" not in e.to_json()
     assert last(e.changed(**{"evaluate.adapt_steps": 10})) == last(setting())
 
@@ -86,7 +86,8 @@ def test_a_client_must_remain():
 
 
 def test_resume(tmp_path):
-    e, done = setting(method="ditto", rounds=4, **{"schedule.sampler": fl.Fixed(m=2), "evaluate.adapt_shots": 5}), []
+    e, done = setting(method="ditto", rounds=4,
+                      **{"schedule.sampler": fl.UniformSampler(m=2), "evaluate.adapt_shots": 5}), []
     run = fl.run(e, tmp_path / "stopped", on_round=done.append, stop=lambda: len(done) == 2)
     assert len(run.history) == 2
     columns = [*COLUMNS, "accuracy", "loss"]

@@ -5,15 +5,15 @@ import torch
 from torch import nn
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.types import State
-from fedlab_widgets.parts.server import Adaptive, Momentum
+from fedlab_widgets.core.types import RunState
+from fedlab_widgets.parts.server import Adaptive, ServerMomentum
 
 
 def models(part, world, updates):
     """The first weight after each update, from 0, and the memory at the end."""
     model, memory, found = torch.zeros(world.layout.total, dtype=torch.float64), part.init(world), []
     for d in updates:
-        model, memory = part.step(world, State(model), {"update": torch.tensor([d], dtype=torch.float64)}, memory)
+        model, memory = part.step(world, RunState(model), {"update": torch.tensor([d], dtype=torch.float64)}, memory)
         found.append(float(model[0]))
     assert not model[1:].any(), "padding"
     return found, memory.shared
@@ -26,12 +26,12 @@ def test_momentum_over_three_steps(line, nesterov, by_hand):
     u = 1, 0.5 + 0.5 = 1, 0.5 + 0.5 = 1; steps of 0.5 u: 0.5, 0.5, 0.5.
     Nesterov: d + 0.5 u = 1.5, 1, 1; steps 0.75, 0.5, 0.5.
     """
-    found, memory = models(Momentum(lr=0.5, beta=0.5, nesterov=nesterov), line().world, [1.0, 0.5, 0.5])
+    found, memory = models(ServerMomentum(lr=0.5, beta=0.5, nesterov=nesterov), line().world, [1.0, 0.5, 0.5])
     assert found == pytest.approx(by_hand, abs=1e-15) and float(memory["u"]) == 1.0
 
 
 def test_without_momentum_it_is_plain_averaging(line):
-    found, _ = models(Momentum(beta=0), line().world, [0.3, -0.1])
+    found, _ = models(ServerMomentum(beta=0), line().world, [0.3, -0.1])
     assert found == pytest.approx([0.3, 0.2], abs=1e-15)
 
 
@@ -46,7 +46,7 @@ def test_momentum_is_that_of_torch(line):
             w.grad = torch.tensor([-d], dtype=torch.float64)
             optimiser.step()
             by_torch.append(float(w.detach()))
-        found, _ = models(Momentum(lr=0.3, beta=0.8, nesterov=nesterov), line().world, updates)
+        found, _ = models(ServerMomentum(lr=0.3, beta=0.8, nesterov=nesterov), line().world, updates)
         assert found == pytest.approx(by_torch, abs=1e-15)
 
 

@@ -247,7 +247,7 @@ def test_a_short_prompt_stands_after_a_sentence():
 
 @pytest.mark.parametrize("wrong, says", [
     ({"source": fl.Logistic().build(torch.Size([8]), 67)}, "not a model that fl.CharTransformer built"),
-    ({"source": fl.Experiment()}, "Experiment with task = adult cannot generate"),
+    ({"source": fl.Experiment()}, "Experiment with task = Adult cannot generate"),
     ({"source": 3}, "int cannot generate"),
     ({"prompt": 3}, "prompt = 3 is a int"), ({"length": -1}, "length = -1 is not allowed"),
     ({"temperature": float("nan")}, "temperature = nan is not allowed"), ({"temperature": -1}, "from 0 to 10"),

@@ -8,9 +8,9 @@ import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat import earlier_tables
 from fedlab_widgets.parts.task import arrays
 from fedlab_widgets.parts.task.frame import from_table
+from fedlab_widgets.stored import earlier_tables
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 ROLES = {"sensitive": "sex", "client": "site", "name": "people"}
@@ -75,7 +75,7 @@ def test_the_rows_of_a_stored_run_come_back(case, tmp_path):
     assert arrays.has_rows(stored) and arrays.same_data(task, stored.sha256) and not arrays.same_data(task, "0" * 64)
 
 
-def test_a_run_and_a_sweep_continue_on_their_rows(tmp_path):
+def test_a_run_continues_on_its_rows_and_a_sweep_mixes_no_others(tmp_path):
     choices = {"outcome": "ill", "sensitive": "sex", "client": "site"}
     old = from_table(lambda: earlier_tables.of_file(SOURCES["merged codes"]), None, choices, "people", False)
     assert old.sha256 == FINGERPRINTS["merged codes"]
@@ -87,5 +87,6 @@ def test_a_run_and_a_sweep_continue_on_their_rows(tmp_path):
     task = made("merged codes", tmp_path)
     run = fl.open_run(tmp_path / "run").resume(rounds=2, task=task, progress=False)
     assert len(run.history) == 2 and (len(run.clients), len(task.clients)) == (2, 3)
-    fl.sweep(experiment.changed(task=task), {"local.lr": [0.1, 0.2]}, **how)
+    with pytest.raises(fl.BadInput, match="fl.open_sweep"):
+        fl.sweep(experiment.changed(task=task), {"local.lr": [0.1, 0.2]}, **how)
     assert [old.sha256 in spec.read_text() for spec in how["out"].glob("**/seed-*/spec.json")] == [True, True]

@@ -144,7 +144,7 @@ def test_cifar_100(tmp_path, refused):
     refused(lambda: fl.from_folder(tmp_path / "binary", size=8), "size", "does not apply")
     for name in ("train", "test", "meta"):
         put(tmp_path / "python" / name, b"pickle")
-    refused(lambda: fl.from_folder(tmp_path / "python"), "CIFAR-100 as pickles", "fl.Cifar100().download()")
+    refused(lambda: fl.from_folder(tmp_path / "python"), "CIFAR-100 as pickles", "fl.CIFAR100().download()")
 
 
 @pytest.mark.parametrize("seed, name", list(enumerate([

@@ -218,5 +218,5 @@ def test_renumbered_labels_are_reported_for_a_custom_loss():
 
 def test_methods_for_class_labels_refuse_other_kinds():
     assert fl.LabelFlip.needs_classes and fl.Backdoor.needs_classes and not fl.Krum.needs_classes
-    with pytest.raises(fl.BadInput, match="label_flip needs one class label"):
+    with pytest.raises(fl.BadInput, match="LabelFlip needs one class label"):
         fl.Experiment(task=fl.from_arrays(X, X[:, 0]), attack="label_flip")

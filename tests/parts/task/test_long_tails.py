@@ -34,7 +34,7 @@ def test_it_comes_close_to_least_squares(net, tmp_path):
     assert r2_score(test.price, run.predict(test)) == pytest.approx(run.reported["r2"], abs=1e-4)
 
 
-def test_a_stored_sweep_continues_on_its_own_features(tmp_path, monkeypatch):
+def test_a_stored_sweep_with_other_features_is_not_continued(tmp_path, monkeypatch):
     def sweep(seeds):
         task = fl.from_frame(houses(600, 0), "price")
         e = fl.Experiment(task=task, local=fl.SGD(lr=0.001), rounds=1)
@@ -43,7 +43,6 @@ def test_a_stored_sweep_continues_on_its_own_features(tmp_path, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(frame_columns, "MAX_FEATURE", math.inf)
         earlier, _ = sweep(1)
-    task, results = sweep(2)
-    assert task.sha256 != earlier.sha256 and same_data(task, earlier.sha256)
-    fingerprints = [fl.open_run(tmp_path / folder).experiment.task.sha256 for folder in results.data.folder]
-    assert fingerprints == [earlier.sha256] * 2
+    with pytest.raises(fl.BadInput, match="fl.open_sweep"):
+        sweep(2)
+    assert same_data(fl.from_frame(houses(600, 0), "price"), earlier.sha256)

@@ -39,4 +39,4 @@ def test_parkinsons_is_predicted_in_updrs_points(tmp_path):
 
 
 def test_methods_for_classes_refuse_parkinsons(refused):
-    refused(lambda: fl.Experiment(task="parkinsons", attack="label_flip"), "label_flip", "regression")
+    refused(lambda: fl.Experiment(task="parkinsons", attack="label_flip"), "LabelFlip", "regression")

@@ -13,7 +13,6 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.cli.download import download
 from fedlab_widgets.core.errors import DiskProblem
-from fedlab_widgets.core.spec.aliases import public_name
 from fedlab_widgets.parts.task.benchmarks import downloadable
 from fedlab_widgets.parts.task.benchmarks.downloadable import Downloadable, DownloadError, NotDownloaded
 from fedlab_widgets.readers.images.leaf_json import CHARACTERS, VOCABULARY
@@ -34,16 +33,16 @@ def publish(hub, parquet):
 
     def images(cls, rng):
         x, y = rng.integers(0, 256, (90, *cls.image_shape), dtype=np.uint8), rng.integers(0, 3, 90)
-        if cls is fl.Femnist:
+        if cls is fl.FEMNIST:
             writers = rng.permutation(np.repeat(["f07", "f01", "f12"], [20, 30, 40])).tolist()
             put("flwrlabs/femnist", "data/train-00000-of-00001.parquet",
                 parquet(x, writer_id=writers, hsf_id=[0] * 90, character=(y, CHARACTERS)))
             return x, y, writers
-        repository, folder, image = {fl.FashionMnist: ("zalando-datasets/fashion_mnist", "fashion_mnist", "image"),
-                                     fl.Cifar10: ("uoft-cs/cifar10", "plain_text", "img"),
-                                     fl.Cifar100: ("uoft-cs/cifar100", "cifar100", "img")}[cls]
+        repository, folder, image = {fl.FashionMNIST: ("zalando-datasets/fashion_mnist", "fashion_mnist", "image"),
+                                     fl.CIFAR10: ("uoft-cs/cifar10", "plain_text", "img"),
+                                     fl.CIFAR100: ("uoft-cs/cifar100", "cifar100", "img")}[cls]
         for split, rows in (("train", slice(70)), ("test", slice(70, None))):
-            labels = {"label": (y[rows], NAMES)} if cls is not fl.Cifar100 else {
+            labels = {"label": (y[rows], NAMES)} if cls is not fl.CIFAR100 else {
                 "fine_label": (y[rows], NAMES), "coarse_label": (y[rows] // 2, ["big", "small"])}
             put(repository, f"{folder}/{split}-00000-of-00001.parquet", parquet(x[rows], image, **labels))
         return x, y
@@ -85,7 +84,7 @@ def as_bytes(x):
     return ((x + 1) * 127.5).round().to(torch.uint8).numpy()
 
 
-@pytest.mark.parametrize("cls", [fl.FashionMnist, fl.Cifar10, fl.Femnist])
+@pytest.mark.parametrize("cls", [fl.FashionMNIST, fl.CIFAR10, fl.FEMNIST])
 def test_a_backbone_gets_the_published_pixels(publish, cls):
     x = publish(cls)[0]
     task = cls().download()
@@ -98,10 +97,10 @@ def test_nothing_downloads_unless_asked(hub, publish, cls, tmp_path):
     publish(cls)
     experiment = fl.Experiment(task=cls.name)
     for use in (experiment.forecast, experiment.task.load, lambda: fl.run(experiment, tmp_path / "run")):
-        with pytest.raises(NotDownloaded, match=rf"about \d+ MB.*fl\.{public_name(cls)}\(\)\.download\(\)"):
+        with pytest.raises(NotDownloaded, match=rf"about \d+ MB.*fl\.{cls.__name__}\(\)\.download\(\)"):
             use()
     assert "not been downloaded" in fl.check_part(cls, only=["json", "terms", "rounds"]).skipped["rounds"]
-    assert "MB" in experiment.task._repr_html_() and public_name(cls) in experiment.to_python()
+    assert "MB" in experiment.task._repr_html_() and cls.__name__ in experiment.to_python()
     download([], False)
     assert hub.requests == [] and list(tmp_path.iterdir()) == []
 
@@ -126,23 +125,23 @@ def test_download_once_then_train_offline(hub, publish, cls, tmp_path):
     assert (run.predict(data.test_x) == data.test_y.numpy()).mean() == pytest.approx(run.history.accuracy.iloc[-1])
 
 
-@pytest.mark.parametrize("seed, cls", [(0, fl.FashionMnist), (1, fl.Cifar10), (2, fl.Cifar100)])
+@pytest.mark.parametrize("seed, cls", [(0, fl.FashionMNIST), (1, fl.CIFAR10), (2, fl.CIFAR100)])
 def test_images_labels_and_the_official_split_arrive_unchanged(publish, cls, seed, capsys):
     x, y = publish(cls, seed)
     data = cls().download().load()
     assert capsys.readouterr().err.startswith(f"Downloading {cls.title}: about ")
     assert np.array_equal(as_bytes(data.x), x[:70]) and np.array_equal(as_bytes(data.test_x), x[70:])
     assert [*data.y, *data.test_y] == y.tolist() and data.labels == tuple(NAMES)
-    if cls is fl.Cifar100:
+    if cls is fl.CIFAR100:
         coarse = cls(classes="coarse").load()
         assert coarse.labels == ("big", "small") and coarse.y.tolist() == (y[:70] // 2).tolist()
 
 
 @pytest.mark.parametrize("seed", range(3))
 def test_femnist_keeps_each_image_with_its_writer(publish, seed):
-    x, y, writers = publish(fl.Femnist, seed)
+    x, y, writers = publish(fl.FEMNIST, seed)
     origin = {image.tobytes(): i for i, image in enumerate(x)}
-    everyone, two = fl.Femnist(writers=None).download(False).load(), fl.Femnist(writers=2).load()
+    everyone, two = fl.FEMNIST(writers=None).download(False).load(), fl.FEMNIST(writers=2).load()
     train, test, fewer = ([origin[image.tobytes()] for image in as_bytes(x)]
                           for x in (everyone.x, everyone.test_x, two.test_x))
     assert sorted(train + test) == list(range(90)) and everyone.y.tolist() == y[train].tolist()
@@ -178,7 +177,7 @@ def test_acs_income_by_state(publish, refused):
     refused(lambda: fl.AcsIncome(states=["Texas"]), "states", "Texas", "two-letter")
 
 
-@pytest.mark.parametrize("cls", [fl.Cifar10, fl.AcsIncome])
+@pytest.mark.parametrize("cls", [fl.CIFAR10, fl.AcsIncome])
 @pytest.mark.parametrize("fault", ["hangs up", "unavailable", "corrupts"])
 def test_a_failed_download_is_explained_and_can_be_repeated(hub, publish, refused, cls, fault):
     publish(cls)
@@ -190,20 +189,20 @@ def test_a_failed_download_is_explained_and_can_be_repeated(hub, publish, refuse
 
 
 def test_cancelling_leaves_no_partial_dataset(publish, tmp_path):
-    publish(fl.Cifar10)
+    publish(fl.CIFAR10)
     for last in ("Downloading", "Preparing"):
         def cancel(stage, done, total, last=last):
             if stage == last and done:
                 raise KeyboardInterrupt
 
         with pytest.raises(KeyboardInterrupt):
-            fl.Cifar10().download(cancel)
+            fl.CIFAR10().download(cancel)
         assert list((tmp_path / "cache").iterdir()) == []
 
 
 def test_damaged_files_and_folders_name_the_remedy(hub, publish, refused, monkeypatch, tmp_path):
-    publish(fl.Cifar10)
-    task = fl.Cifar10().download(False)
+    publish(fl.CIFAR10)
+    task = fl.CIFAR10().download(False)
     content = bytearray(task.path.read_bytes())
     content[len(content) // 2] ^= 1
     task.path.write_bytes(content)
@@ -220,15 +219,15 @@ def test_damaged_files_and_folders_name_the_remedy(hub, publish, refused, monkey
 
 
 def test_the_command_downloads_and_lists(publish, refused, capsys):
-    publish(fl.Cifar10)
+    publish(fl.CIFAR10)
     refused(lambda: download(["cifar10", "imagenet"], False), "imagenet", "fashion_mnist")
     download(["CIFAR-10"], False)
     download([], False)
-    assert capsys.readouterr().out.count(", downloaded") == 1 and fl.Cifar10().available
+    assert capsys.readouterr().out.count(", downloaded") == 1 and fl.CIFAR10().available
 
 
 def test_the_menu_asks_first_and_uses_the_dataset_afterwards(hub, publish):
-    publish(fl.Femnist)
+    publish(fl.FEMNIST)
     form = Form(show=("task",))
     field = form.field("task")
     field.control.value = "femnist"
@@ -239,7 +238,7 @@ def test_the_menu_asks_first_and_uses_the_dataset_afterwards(hub, publish):
         panel.button.click()
         panel.thread.join()
         assert ("could not be downloaded" in panel.status.value) == bool(hub.fault)
-    assert (form.experiment.task, form.experiment.partition, field.download) == (fl.Femnist(), fl.Natural(), None)
+    assert (form.experiment.task, form.experiment.partition, field.download) == (fl.FEMNIST(), fl.Natural(), None)
     field.control.value = "cifar10"
     field.control.value = "heart_disease"
     assert (form.experiment.task, field.download) == (fl.HeartDisease(), None)
@@ -250,8 +249,8 @@ def test_the_menu_asks_first_and_uses_the_dataset_afterwards(hub, publish):
 
 
 def test_a_form_given_a_missing_dataset_offers_it_and_keeps_its_fields(publish):
-    publish(fl.Femnist)
-    form, changes = Form(fl.Experiment(task=fl.Femnist(writers=2)), show=("task",)), []
+    publish(fl.FEMNIST)
+    form, changes = Form(fl.Experiment(task=fl.FEMNIST(writers=2)), show=("task",)), []
     panel = form.field("task").download
     form.settings.observe(changes.append, "revision")
     panel.button.click()

@@ -12,7 +12,7 @@ from fedlab_widgets.readers import shipped
 @pytest.mark.slow
 @pytest.mark.parametrize("pixels", ["standardised", "unit"])
 def test_mnist(pixels):
-    task = fl.Mnist(pixels=pixels)
+    task = fl.MNIST(pixels=pixels)
     raw = shipped._idx("mnist/t10k-images-idx3-ubyte.gz")[:50, None]
     torch.testing.assert_close(task.normalise(raw / 255), task.load().test_x[:50])
     with pytest.raises(fl.BadInput, match="255"):
@@ -29,5 +29,5 @@ def test_digits(each_pixel):
 def test_downloaded_images():
     raw = np.random.default_rng(0).integers(256, size=(4, 1, 28, 28), dtype=np.uint8)
     arrays = {"x": raw, "test": np.arange(4) >= 2, "label": np.arange(4) % 2, "label_names": np.array(["a", "b"])}
-    task = fl.FashionMnist()
+    task = fl.FashionMNIST()
     torch.testing.assert_close(task.normalise(raw[2:] / 255), task.select(arrays).test_x)

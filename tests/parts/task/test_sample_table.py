@@ -276,21 +276,6 @@ def test_folder_names_keep_their_spelling_because_stored_runs_have_it(tmp_path):
     assert fl.from_folder(tmp_path, favourable="Zürich").labels == names
 
 
-@pytest.mark.parametrize("read", [from_arrays, from_datasets])
-def test_a_stored_sweep_keeps_its_single_cut_by_time(read, folder, tmp_path, monkeypatch):
-    table = TABLE.assign(activity=np.arange(N) // 20 % 3, site=np.arange(N) // 60)
-
-    def losses(**fields):
-        task = read(table, "activity", folder, client="site", split_by_time=True, test=0.4)
-        e = experiment(task.model_copy(update=fields), folder)
-        return fl.sweep(e, {"local.lr": [0.1]}, seeds=1, out=tmp_path, progress=False).data.loss.tolist()
-
-    with monkeypatch.context() as patch:
-        patch.setattr("fedlab_widgets.readers.samples.splitting.SHORTEST_BLOCK", N)  # as earlier versions cut
-        stored = losses(**{"shared_split": False} if read is from_datasets else {})
-    assert losses() == stored
-
-
 @pytest.mark.parametrize("gap", [float("nan"), None, ""], ids=repr)
 @pytest.mark.parametrize("argument", ["group", "client", "split_by_id"])
 @pytest.mark.parametrize("row", [0, 100])

@@ -33,7 +33,7 @@ def models(tmp_path_factory):
                for kind in ("gpt2", "llama", "bert")}
 
 
-def experiment(task, adapter=fl.Lora, path=None, **changes):
+def experiment(task, adapter=fl.LoRA, path=None, **changes):
     net = fl.HuggingFace(path=path or task.tokenizer)
     return fl.Experiment(task=task, net=adapter(of=net) if adapter else net, rounds=1,
                          local=fl.AdamW(lr=0.02, steps=2, batch=4)).changed(**changes)
@@ -57,7 +57,7 @@ def labelled(path):
     return fl.from_texts(TRAIN, labels(TRAIN), CLIENTS, tokenizer=path, test=(TEST, labels(TEST)))
 
 
-@pytest.mark.parametrize("adapter", [None, fl.Lora, fl.SoftPrompt])
+@pytest.mark.parametrize("adapter", [None, fl.LoRA, fl.SoftPrompt])
 @pytest.mark.parametrize("read", [language, chat, labelled])
 def test_a_model_is_rebuilt_and_exported_without_the_texts(read, adapter, models, tmp_path, monkeypatch):
     done = run(experiment(read(models["bert" if read is labelled else "llama"]), adapter), tmp_path)
@@ -171,8 +171,8 @@ def test_evaluation_never_holds_more_than_a_small_batch_of_logits(models):
     assert len(sizes) > 1 and max(sizes) <= 256
 
 
-@pytest.mark.parametrize("kind, adapter", [("bert", None), ("gpt2", fl.Lora),
-                                           pytest.param("bert", fl.Lora, marks=pytest.mark.release),
+@pytest.mark.parametrize("kind, adapter", [("bert", None), ("gpt2", fl.LoRA),
+                                           pytest.param("bert", fl.LoRA, marks=pytest.mark.release),
                                            pytest.param("llama", None, marks=pytest.mark.release)])
 def test_classification_is_that_of_transformers(models, tmp_path, kind, adapter):
     import transformers as hf
@@ -330,7 +330,7 @@ def test_empty_and_long_texts(models, texts, options, said):
     (lambda m: fl.from_texts([[1, 2], [3, 999]], tokenizer=m["gpt2"]), "outside the tokenizer's range"),
     (lambda m: fl.from_texts(TRAIN, CLIENTS, tokenizer=m["gpt2"], end_token=True), "end_token needs plain texts"),
     (lambda m: fl.from_texts(TRAIN, CLIENTS, tokenizer=m["gpt2"], test=TEST), r"give \(texts, labels\)"),
-    (lambda m: fl.Experiment(task=language(m["gpt2"])), "net = mlp cannot read the tokens of task = texts"),
+    (lambda m: fl.Experiment(task=language(m["gpt2"])), "net = MLP cannot read the tokens of task = Texts"),
     (lambda m: experiment(language(m["gpt2"]), attack="label_flip"), "needs one class label per sample"),
     (lambda m: toy.plan_of(experiment(language(m["bert"]))), "bert, which is not a causal language model"),
     (lambda m: toy.plan_of(experiment(fl.from_texts([" ".join(TEST)] * 2, client=[0, 1], tokenizer=m["gpt2"]))),

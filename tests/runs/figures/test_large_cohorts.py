@@ -7,9 +7,9 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.engine.recording import update_recorder
 
-PRIVATE = {"privatise": fl.Gaussian(noise_multiplier=1.0),
+PRIVATE = {"privatise": fl.CentralDP(noise_multiplier=1.0),
            "aggregate": fl.Mean(weights="uniform", denominator="expected"),
-           "schedule": fl.Lockstep(sampler=fl.Poisson(q=1))}
+           "schedule": fl.Synchronous(sampler=fl.PoissonSampler(q=1))}
 
 
 @pytest.mark.slow

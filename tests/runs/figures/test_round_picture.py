@@ -23,7 +23,7 @@ from tests.widgets.lab.driving import board_of
 pytestmark = pytest.mark.slow
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(8,)), partition=fl.Dirichlet(alpha=1.0), rounds=2)
-FLIP = fl.SignFlip(liars=(2, 7))
+FLIP = fl.SignFlip(malicious=(2, 7))
 PRIVATE = fl.Mean(weights="uniform", denominator="expected")
 
 
@@ -87,13 +87,13 @@ def test_a_selection_leaves_the_others_hollow(rule, kept, attack, tmp_path):
 
 @pytest.mark.parametrize("rule", [fl.Median(), fl.TrimmedMean(), own_median])
 def test_a_rule_by_coordinate_gives_outliers_no_weight(rule):
-    found = first(BASE.changed(aggregate=rule, partition=fl.IID(), attack=fl.SignFlip(liars=(2, 7), scale=20)))
+    found = first(BASE.changed(aggregate=rule, partition=fl.IID(), attack=fl.SignFlip(malicious=(2, 7), scale=20)))
     assert sum(found.weights) == pytest.approx(1, abs=2e-3) and {2, 7} <= set(found.reduced)
     assert max(found.weights[2], found.weights[7]) < 0.02
 
 
 def test_a_long_attack_is_shortened_and_named_and_leaves_room_for_the_honest_updates():
-    chart = pictures(BASE.changed(attack=fl.SignFlip(liars=(3,), scale=50), aggregate=fl.Krum(), rounds=1)).chart(1)
+    chart = pictures(BASE.changed(attack=fl.SignFlip(malicious=(3,), scale=50), aggregate=fl.Krum(), rounds=1)).chart(1)
     disc, = (mark for mark in chart.marks if isinstance(mark, Band))
     attack, = (end for mark in chart.marks if isinstance(mark, Vectors) and mark.name == "malicious"
                for end in mark.ends)
@@ -117,7 +117,7 @@ def test_a_method_that_sets_the_model_itself_is_the_aggregator():
     found = first(BASE.changed(local=TakesTheLast()))
     assert found.weights == pytest.approx([0] * 9 + [1], abs=1e-3) and found.reduced == [*range(9)]
     assert found.aggregate == pytest.approx(found.updates[9], abs=1e-3)
-    assert first(BASE.changed(local=OnlyLogs(), server=fl.Apply(lr=0.5))).weights == first(BASE).weights
+    assert first(BASE.changed(local=OnlyLogs(), server=fl.ServerSGD(lr=0.5))).weights == first(BASE).weights
 
 
 def test_weights_are_not_invented():
@@ -129,7 +129,7 @@ def test_weights_are_not_invented():
     assert effective_weights(updates[:, :4], updates[:, :4].mean(0) + 0.01) is None   # more clients than coordinates
 
 
-@pytest.mark.parametrize("mechanism, clip", [(fl.Gaussian(clip=0.05, noise_multiplier=1.0), 0.05),
+@pytest.mark.parametrize("mechanism, clip", [(fl.CentralDP(clip=0.05, noise_multiplier=1.0), 0.05),
                                              (fl.AdaptiveClip(start=0.04, noise_multiplier=1.0), 0.04)])
 def test_clipped_arrows_end_on_the_circle_and_the_noise_has_its_true_length(mechanism, clip):
     drawn = pictures(BASE.changed(privatise=mechanism, aggregate=PRIVATE, partition=fl.IID(clients=100)))
@@ -146,7 +146,7 @@ def test_clipped_arrows_end_on_the_circle_and_the_noise_has_its_true_length(mech
 
 
 def test_secure_aggregation_shows_the_same_updates_and_says_whose_view_it_is(tmp_path):
-    plain, e = first(BASE.changed(attack=FLIP)), BASE.changed(attack=FLIP, encode="secure_sum", rounds=1)
+    plain, e = first(BASE.changed(attack=FLIP)), BASE.changed(attack=FLIP, encode="secure_aggregation", rounds=1)
     run = fl.run(e, tmp_path / "run", progress=False, executor=fl.Stacked(chunk=3))
     masked = RoundPictures(run.events).rounds[1]
     assert np.array(masked.updates)[:, 2:] == pytest.approx(np.array(plain.updates)[:, 2:], abs=1e-3)
@@ -181,7 +181,7 @@ def test_the_path_is_a_sketch_of_the_models(tmp_path):
 
 
 def test_the_record_is_bounded_for_many_clients_and_large_models(monkeypatch):
-    e = BASE.changed(partition=fl.IID(clients=200), attack=fl.SignFlip(liars=(199,)), net=fl.MLP(hidden=(400,)),
+    e = BASE.changed(partition=fl.IID(clients=200), attack=fl.SignFlip(malicious=(199,)), net=fl.MLP(hidden=(400,)),
                      rounds=1)
     ended, = (event for event in fl.stream(e) if isinstance(event, RoundEnded))
     sampled = RoundPictures([ended]).rounds[1]
@@ -215,7 +215,7 @@ def bag(**changes):
 WIDE = BASE.changed(net=fl.MLP(hidden=(400,)), rounds=1)
 SPARSE = {"embedding": bag, "frozen layer": lambda: bag(net=Bag(frozen=True)),
           "Krum": lambda: bag(aggregate=fl.Krum(f=1)), "top-k": lambda: WIDE.changed(encode=fl.TopK(fraction=0.001)),
-          "local layer": lambda: bag(distribute=fl.KeepLayers(layers=("words.*",)))}
+          "local layer": lambda: bag(distribute=fl.LocalLayers(layers=("words.*",)))}
 
 
 @pytest.mark.parametrize("make", SPARSE.values(), ids=SPARSE)
@@ -232,9 +232,10 @@ def test_sparse_updates_have_their_cosines_and_weights(make, tmp_path):
 
 @pytest.mark.filterwarnings("ignore:.*unscaled features train poorly")   # they are indices
 def test_secure_sums_and_medians_of_a_large_model():
-    plain, masked = first(bag()), first(bag(encode="secure_sum"))
+    plain, masked = first(bag()), first(bag(encode="secure_aggregation"))
     assert np.array(masked.updates)[:, 2:] == pytest.approx(np.array(plain.updates)[:, 2:], abs=1e-3)
-    found = first(WIDE.changed(aggregate=fl.Median(), partition=fl.IID(), attack=fl.SignFlip(liars=(2, 7), scale=20)))
+    found = first(WIDE.changed(aggregate=fl.Median(), partition=fl.IID(),
+                               attack=fl.SignFlip(malicious=(2, 7), scale=20)))
     assert sum(found.weights) == pytest.approx(1, abs=2e-3) and max(found.weights[2], found.weights[7]) < 0.02
 
 
@@ -265,7 +266,7 @@ def test_wild_updates_are_drawn_or_named(value, precision):
     def rule(updates, weights):
         return updates[0]
 
-    drawn = pictures(BASE.changed(attack=fl.part(Wild)(liars=(3,)), aggregate=rule, precision=precision, rounds=1))
+    drawn = pictures(BASE.changed(attack=fl.part(Wild)(malicious=(3,)), aggregate=rule, precision=precision, rounds=1))
     chart = drawn.chart(1)
     assert "nan" not in svg(chart, "round") and "inf" not in svg(chart, "round")
     honest = max(update[2] for i, update in enumerate(drawn.rounds[1].updates) if i != 3)

@@ -42,7 +42,7 @@ def run(tmp_path_factory):
 @pytest.fixture(scope="module")
 def private(tmp_path_factory):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=50), net=fl.Logistic(), rounds=3,
-                      privatise=fl.Gaussian(noise_multiplier=1.0),
+                      privatise=fl.CentralDP(noise_multiplier=1.0),
                       aggregate=fl.Mean(weights="uniform", denominator="expected"))
     return fl.run(e, out=tmp_path_factory.mktemp("private") / "run", progress=False)
 

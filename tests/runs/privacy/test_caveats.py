@@ -14,7 +14,6 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.cli import tables
-from fedlab_widgets.compat.revisions import REVISION
 from fedlab_widgets.core.events import Started, Warned
 from fedlab_widgets.core.spec.guarantee import FITTED, GIVEN, SHARED_NOISE, SIDE_CHANNEL
 from fedlab_widgets.runs import preparation
@@ -27,7 +26,7 @@ X = np.random.default_rng(0).normal(size=(120, 3)).astype("float32")
 Y, TARGET = (X[:, 0] > 0).astype(int), 500 + 100 * X[:, 0]
 FRAME = pd.DataFrame({"a": X[:, 1], "town": ["Oslo", "Rome"] * 60, "y": Y})
 BASE = fl.Experiment(task=fl.from_arrays(X, Y), partition=fl.IID(clients=2), net=fl.Logistic(), rounds=2,
-                     local=fl.SGD(epochs=1), privatise=fl.LocalNoise(secret_noise=False))
+                     local=fl.SGD(epochs=1), privatise=fl.LocalDP(secret_noise=False))
 DP_SGD = {"privatise": None, "local": fl.PrivateSGD(lr=1, steps=1, batch=100, noise_multiplier=1, secret_noise=False)}
 
 
@@ -184,14 +183,11 @@ def test_one_target_moves_the_sum_by_two_clipping_norms_at_most(reader, tmp_path
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("revision, rows", [(4, slice(100)), (REVISION, slice(100, None))])
-def test_predictions_use_the_scale_that_the_run_began_with(revision, rows, tmp_path, monkeypatch):
-    with monkeypatch.context() as patch:
-        patch.setattr(preparation.ready, "__defaults__", (None, None, False, revision))
-        fl.run(regression("arrays"), tmp_path / "run")
+def test_predictions_use_the_scale_that_the_run_began_with(tmp_path):
+    fl.run(regression("arrays"), tmp_path / "run")
     run = fl.open_run(tmp_path / "run").resume(rounds=2)
     scaled = run.model()(torch.tensor(X[100:])).detach().numpy()[:, 0]
-    assert run.predict(X[100:]) == pytest.approx(scaled * TARGET[rows].std() + TARGET[rows].mean(), rel=1e-5)
+    assert run.predict(X[100:]) == pytest.approx(scaled * TARGET[100:].std() + TARGET[100:].mean(), rel=1e-5)
     assert len({json.dumps(e.settings["targets"]) for e in run.events if isinstance(e, Started)}) == 1
     assert kinds(run) == (FITTED,)
 

@@ -41,13 +41,13 @@ MECHANISMS = {
     "adaptive": lambda e: e.changed(privatise=fl.AdaptiveClip(start=CLIP, **TINY)),
     "correlated": lambda e: e.changed(privatise=fl.CorrelatedNoise(clip=CLIP, **TINY)),
     "local": lambda e: e.changed(privatise=fl.LocalDP(clip=CLIP, **TINY)),
-    "distributed": lambda e: e.changed(privatise=fl.DistributedDP(clip=0.001, **TINY), encode="secure_sum"),
+    "distributed": lambda e: e.changed(privatise=fl.DistributedDP(clip=0.001, **TINY), encode="secure_aggregation"),
 }
 OTHERS = {
     "ditto with a weak pull": {"method": fl.Ditto(mu=0.1)},
     "unseen clients": {"schedule.unseen": 0.25, "evaluate.adapt_steps": 60, "evaluate.adapt_lr": 0.2},
-    "local first layer": {"distribute": fl.KeepLayers(layers=("1.*",))},
-    "every layer by name": {"distribute": fl.KeepLayers(layers=("1.*", "3.*"))},
+    "local first layer": {"distribute": fl.LocalLayers(layers=("1.*",))},
+    "every layer by name": {"distribute": fl.LocalLayers(layers=("1.*", "3.*"))},
 }
 METHODS = [*(name for name in BOOK if is_method(name)), *OTHERS]
 SCORE_WELL = [

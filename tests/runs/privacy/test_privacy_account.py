@@ -29,7 +29,7 @@ def test_several_runs_by_hand():
 
 def test_three_seeds_cost_more_than_one_and_the_text_says_so(tmp_path):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=20), net=fl.Logistic(), rounds=2,
-                      local=fl.SGD(steps=1), privatise=fl.Gaussian(noise_multiplier=3.0, delta=1e-5),
+                      local=fl.SGD(steps=1), privatise=fl.CentralDP(noise_multiplier=3.0, delta=1e-5),
                       aggregate=fl.Mean(weights="uniform", denominator="expected"))
     run = fl.run(e, out=tmp_path / "private", seeds=3, progress=False)
     assert run.history.epsilon.iloc[-1] == gaussian(3.0, 2) and joint_epsilon(run) == gaussian(3.0, 6)

@@ -7,15 +7,15 @@ import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import former_recipe
-from fedlab_widgets.compat.privacy_corrections import correction
 from fedlab_widgets.core.events import Started
 from fedlab_widgets.runs.privacy.privacy_guarantees import privacy_guarantees
+from fedlab_widgets.stored.privacy_corrections import correction
+from tests.small_recipes import small_recipe
 
-DISTRIBUTED = former_recipe("distributed-dp").changed(
+DISTRIBUTED = small_recipe("distributed-dp").changed(
     task="digits", net="logistic", partition=fl.IID(clients=20), rounds=5, local=fl.SGD(steps=1),
     **{"privatise.noise_multiplier": 2.0})
-CENTRAL = DISTRIBUTED.changed(privatise=fl.Gaussian(clip=0.5, noise_multiplier=1.0))
+CENTRAL = DISTRIBUTED.changed(privatise=fl.CentralDP(clip=0.5, noise_multiplier=1.0))
 FRAME = pd.DataFrame({"income": range(40), "ill": ["yes", "no"] * 20})
 
 
@@ -27,12 +27,12 @@ def recorded(e, **settings):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("e, reason", [
-    (DISTRIBUTED.changed(**{"schedule.sampler": fl.Fixed(m=19)}), "doubles the sensitivity"),
-    (DISTRIBUTED.changed(**{"schedule.sampler": fl.Poisson(q=0.5, cap=9)}), "doubles the sensitivity"),
+    (DISTRIBUTED.changed(**{"schedule.sampler": fl.UniformSampler(m=19)}), "doubles the sensitivity"),
+    (DISTRIBUTED.changed(**{"schedule.sampler": fl.PoissonSampler(q=0.5, cap=9)}), "doubles the sensitivity"),
     (DISTRIBUTED.changed(**{"aggregate.weights": "capped"}), "largest client"),
     (CENTRAL.changed(**{"encode.bits": 16}), "longer than the clip"),
-    (CENTRAL.changed(**{"schedule.sampler": fl.Poisson(q=0.1)}), "withholds the sum"),
-    (CENTRAL.changed(encode="update", attack="mimic"), "more than the clipping norm"),
+    (CENTRAL.changed(**{"schedule.sampler": fl.PoissonSampler(q=0.1)}), "withholds the sum"),
+    (CENTRAL.changed(encode="uncompressed", attack="mimic"), "more than the clipping norm"),
     (fl.recipe("private-gsd").changed(task=fl.from_frame(FRAME, "ill")), "do not share these data"),
     (fl.recipe("private-gsd").changed(partition=fl.Reuse()), "several clients"),
     (fl.Experiment(partition=fl.Reuse(), fairness=fl.FairThresholds(epsilon=1.0)), "several clients"),
@@ -44,7 +44,7 @@ def test_affected_settings(e, reason):
 
 
 @pytest.mark.parametrize("e", [
-    DISTRIBUTED, DISTRIBUTED.changed(**{"schedule.sampler": fl.Poisson(q=0.5)}), CENTRAL,
+    DISTRIBUTED, DISTRIBUTED.changed(**{"schedule.sampler": fl.PoissonSampler(q=0.5)}), CENTRAL,
     DISTRIBUTED.changed(**{"aggregate.weights": "capped", "aggregate.cap": 50}),
     *map(fl.recipe, ("fedavg", "dp-fedavg", "private-gsd", "equitable-sampling", "dp-sgd-local", "heavy-hitters"))])
 def test_unaffected_settings(e):
@@ -53,7 +53,7 @@ def test_unaffected_settings(e):
 
 @pytest.mark.slow
 def test_reopening_warns_and_gives_the_epsilon_that_holds(tmp_path):
-    fixed = DISTRIBUTED.changed(**{"schedule.sampler": fl.Fixed(m=19)})
+    fixed = DISTRIBUTED.changed(**{"schedule.sampler": fl.UniformSampler(m=19)})
     path = fl.run(fixed, out=tmp_path / "run", progress=False).path
     with warnings.catch_warnings():
         warnings.simplefilter("error")

@@ -43,15 +43,15 @@ def test_protection_without_epsilon():
 
 
 def test_a_saved_spec_keeps_its_delta():
-    saved = DIGITS.changed(privatise=fl.Gaussian(noise_multiplier=1.0)).to_json().replace('"delta": 1e-05',
+    saved = DIGITS.changed(privatise=fl.CentralDP(noise_multiplier=1.0)).to_json().replace('"delta": 1e-05',
                                                                                           '"delta": null')
     assert privacy_guarantees(fl.Experiment.from_json(saved))[0].delta == pytest.approx(6**-1.1)
 
 
 @pytest.mark.parametrize("changes", [
-    {"privatise": fl.Gaussian(epsilon=3.0)}, {"privatise": fl.LocalNoise(noise_multiplier=1.0)},
-    {"privatise": fl.Gaussian(noise_multiplier=0)}, {"local": fl.PrivateSGD(steps=2, batch=500, noise_multiplier=1.0)},
-    {"privatise": fl.DiscreteGaussian(noise_multiplier=1.0), "encode": "secure_sum"},
+    {"privatise": fl.CentralDP(epsilon=3.0)}, {"privatise": fl.LocalDP(noise_multiplier=1.0)},
+    {"privatise": fl.CentralDP(noise_multiplier=0)}, {"local": fl.PrivateSGD(steps=2, batch=500, noise_multiplier=1.0)},
+    {"privatise": fl.DistributedDP(noise_multiplier=1.0), "encode": "secure_aggregation"},
     {"evaluate": fl.Evaluation(every=2, readings=(fl.Decomposition(epsilon=0.5),))}])
 @pytest.mark.filterwarnings("ignore:privatise.noise_multiplier = 0 adds no noise")
 def test_a_finished_run_spends_what_was_planned(changes, tmp_path):
@@ -69,7 +69,7 @@ def test_dp_sgd_on_full_batches_is_composed_gaussians():
 
 def test_dp_sgd_reports_the_worst_client(tmp_path):
     done = run(DIGITS.changed(partition=fl.Quantity(clients=6), local=fl.PrivateSGD(batch=64, noise_multiplier=2),
-                              schedule=fl.Lockstep(sampler=fl.Fixed(m=3))), tmp_path)
+                              schedule=fl.Synchronous(sampler=fl.UniformSampler(m=3))), tmp_path)
     assert privacy_guarantees(done)[0].epsilon == pytest.approx(fl.client_epsilons(done).epsilon.max())
     assert privacy_guarantees(done)[0].terms in done.methods_text()
 

@@ -21,23 +21,27 @@ BASE = {"net": fl.MLP(hidden=(4,)), "local": fl.SGD(steps=1), "rounds": 2}
 DP = fl.Mean(weights="uniform", denominator="expected")
 
 
-class Chatty(fl.Apply):
+class Chatty(fl.ServerSGD):
     name = "chatty"
 
     def messages(self, e):
         yield fl.Message("<b>", "up", "<script>the labels</script>")
 
 
-CLAIMS = {"central": {"privatise": fl.Gaussian(noise_multiplier=1.0), "aggregate": DP},
-          "local": {"privatise": fl.LocalNoise(noise_multiplier=1.0)},
-          "distributed": {"privatise": fl.DiscreteGaussian(noise_multiplier=1.0), "encode": fl.SecureSum(),
+CLAIMS = {"central": {"privatise": fl.CentralDP(noise_multiplier=1.0), "aggregate": DP},
+          "local": {"privatise": fl.LocalDP(noise_multiplier=1.0)},
+          "distributed": {"privatise": fl.DistributedDP(noise_multiplier=1.0), "encode": fl.SecureAggregation(),
                           "aggregate": DP},
           "dp-sgd": {"local": fl.PrivateSGD(steps=1, noise_multiplier=1.0)},
           "label": {"local": fl.BagSGD(bag=2, epsilon=1.0)}}
-SENDERS = {name: {"fairness": cls()} for name, cls in fl.catalogue("fairness").items() if cls.sends} | {
+def sends(mitigation):
+    return any(side_messages(fl.Experiment(fairness=mitigation)))
+
+
+SENDERS = {name: {"fairness": cls()} for name, cls in fl.catalogue("fairness").items() if sends(cls())} | {
     "adaptive_sampling": {"schedule": fl.AdaptiveSampling(size=2)}, "election": {"schedule": fl.Election(size=2)},
     "chatty": {"server": Chatty()}}
-SUMMED = {"reweigh", "fair_batch", "fair_thresholds", "worst_group"}
+SUMMED = {"reweigh", "fair_batch", "fair_thresholds", "parity_prices", "worst_group"}
 NOISED = {"central": SUMMED, "distributed": SUMMED, "dp-sgd": SUMMED | {"afl", "qffl", "term", "steer", "fair_weights"}}
 
 
@@ -66,19 +70,20 @@ def test_what_stays_on_the_client_is_no_message():
 
 @pytest.mark.parametrize("name", [name for name in SENDERS if name not in SUMMED])
 def test_secure_aggregation_is_refused_or_names_what_else_is_revealed(name):
+    (part,) = (type(each).__name__ for each in SENDERS[name].values())
     try:
-        plan = plan_of({"encode": fl.SecureSum()} | SENDERS[name])
+        plan = plan_of({"encode": fl.SecureAggregation()} | SENDERS[name])
     except fl.BadInput as refusal:
-        assert name in str(refusal) and "SecureAggregation" in str(refusal)
+        assert part in str(refusal) and "SecureAggregation" in str(refusal)
         return
     note, = (note for note in plan.notes if "secure aggregation" in note or "only the sum" in note)
     assert "only the sum" not in note and all(m.content in note for m in side_messages(plan.experiment))
-    assert name in note
+    assert part in note
 
 
 def test_a_stored_run_with_a_false_claim_opens_with_a_warning():
     plan = plan_of(CLAIMS["dp-sgd"] | SENDERS["adaptive_sampling"], stored=True)
-    assert any("does not hold: schedule = adaptive_sampling makes clients send" in note for note in plan.notes)
+    assert any("does not hold: schedule = AdaptiveSampling makes clients send" in note for note in plan.notes)
     report = privacy_report(plan.experiment)
     assert report.warnings and report["update"].covered == report["client loss"].covered == "no"
 
@@ -86,8 +91,8 @@ def test_a_stored_run_with_a_false_claim_opens_with_a_warning():
 @pytest.mark.parametrize("fields, seen_by, covered", [
     ({}, "the server", "no"), (CLAIMS["central"], "the server", "partly"), (CLAIMS["local"], "the server", "yes"),
     (CLAIMS["distributed"], "the server, only as a sum over clients", "yes"), (CLAIMS["dp-sgd"], "the server", "yes"),
-    (CLAIMS["central"] | {"encode": fl.SecureSum()}, "the server, only as a sum over clients", "partly"),
-    ({"encode": fl.SecureSum()}, "the server, only as a sum over clients", "no"),
+    (CLAIMS["central"] | {"encode": fl.SecureAggregation()}, "the server, only as a sum over clients", "partly"),
+    ({"encode": fl.SecureAggregation()}, "the server, only as a sum over clients", "no"),
     ({"local": fl.PrivateSGD(steps=1, noise_multiplier=0)}, "the server", "no"),
     ({"distribute": fl.OwnModels(), "aggregate": fl.Gossip(topology=fl.Complete())}, "other clients", "no"),
 ], ids=range(9))
@@ -98,7 +103,7 @@ def test_who_sees_the_update_and_whether_epsilon_covers_it(fields, seen_by, cove
 
 @pytest.mark.slow
 def test_the_report_of_a_run_accounts_for_every_byte_that_clients_sent(tmp_path):
-    e = fl.Experiment(**BASE, encode=fl.SecureSum(), fairness=(fl.FairBatch(), fl.FairThresholds(epsilon=1)))
+    e = fl.Experiment(**BASE, encode=fl.SecureAggregation(), fairness=(fl.FairBatch(), fl.FairThresholds(epsilon=1)))
     run = fl.run(e, out=tmp_path / "run", progress=False)
     report = privacy_report(run)
     assert report.to_frame()["bytes"].sum() == run.history.bytes_up.sum()
@@ -141,7 +146,7 @@ def train(model, loader, client):
     *((how | {"evaluate.monitor": metric}, "model selection") for metric in ("mean_client", "train_loss", None)
       for how in ({"evaluate.keep_best": True}, {"evaluate.patience": 2}, {"evaluate.target": 0.5}))])
 def test_uses_of_the_data_outside_messages(changes, listed):
-    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), privatise=fl.LocalNoise(noise_multiplier=1.0),
+    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), privatise=fl.LocalDP(noise_multiplier=1.0),
                       **BASE)
     assert other_uses(e.changed(**changes)) == ({listed: "no"} if listed else {})
 
@@ -150,7 +155,7 @@ def test_uses_of_the_data_outside_messages(changes, listed):
 @pytest.mark.parametrize("norm", [nn.BatchNorm1d, nn.Identity])
 def test_pooled_samples_are_listed_where_batch_norm_is_recomputed(norm, tmp_path):
     net = nn.Sequential(nn.Flatten(), nn.Linear(64, 8), norm(8), nn.ReLU(), nn.Linear(8, 10))
-    e = fl.recipe("heterofl").changed(task=fl.Digits(), net=net, partition=fl.IID(clients=4), schedule="lockstep",
+    e = fl.recipe("heterofl").changed(task=fl.Digits(), net=net, partition=fl.IID(clients=4), schedule="synchronous",
                                       rounds=1)
     expected = {"pooled samples": "no"} if norm is nn.BatchNorm1d else {}
     assert other_uses(e) == other_uses(fl.run(e, tmp_path / "run", progress=False)) == expected

@@ -56,7 +56,10 @@ MECHANISMS = {
     "correlated": lambda **secrecy: {"privatise": fl.CorrelatedNoise(**NOISE, **secrecy)},
     "local": lambda **secrecy: {"privatise": fl.LocalDP(**NOISE, **secrecy)},
     "laplace": lambda **secrecy: {"privatise": fl.LocalDP(mechanism="laplace", **NOISE, **secrecy)},
-    "distributed": lambda **secrecy: {"privatise": fl.DistributedDP(**NOISE, **secrecy), "encode": "secure_sum"},
+    "distributed": lambda **secrecy: {
+        "privatise": fl.DistributedDP(**NOISE, **secrecy),
+        "encode": "secure_aggregation",
+    },
     "labels": lambda **secrecy: {"local": fl.BagSGD(epsilon=1, batch=100, **secrecy)},
     "the user's": lambda **secrecy: {"privatise": OwnNoise(**NOISE, **secrecy)},
 }

@@ -4,10 +4,11 @@
 
 For each family FOLDER gets a zip file with the folders `finished` and `killed` (by SIGKILL in the middle of a line,
 some rounds after its only snapshot), and FOLDER/said a JSON file with what `said` finds in each. The package is the one
-that Python finds. The runs of later versions are in `written_since_0_3`.
+that Python finds. The imports are today's; Git has those with which it ran.
+The runs of later versions are in `written_since_0_3`.
 """
 
-import io  # noqa: I001  (modules of this package at their paths in version 0.1.0)
+import io
 import json
 import os
 import shutil
@@ -23,13 +24,12 @@ import torch
 from sklearn.datasets import load_digits
 
 import fedlab_widgets as fl
-from fedlab_widgets import cli, session, store
-from fedlab_widgets.events import Checkpointed, RoundEnded
-from fedlab_widgets.shards import Data
-from fedlab_widgets.slots import Aggregate, Classification
-from fedlab_widgets.sweep import sweep
-from fedlab_widgets.types import View
-from fedlab_widgets.world import pick_device, world_of
+from fedlab_widgets import Aggregate, Classification, View, cli, sweep
+from fedlab_widgets.core.data.client_data import Data
+from fedlab_widgets.core.events import Checkpointed, RoundEnded
+from fedlab_widgets.engine.build_world import pick_device, world_of
+from fedlab_widgets.runs import session
+from fedlab_widgets.runs.store import run_folder as store
 
 
 @fl.part
@@ -50,7 +50,7 @@ class Halved(Aggregate):
     def finish(self, total, weights, expected):
         return torch.cat(total).mean(0) / 2
 
-    def shows(self, plan, state, cohort):
+    def views(self, plan, state, cohort):
         came = tuple((str(i), "came") for i in cohort.ids.tolist())
         return {"cohort": View("text", "Cohort", "who came", values=came)}
 

@@ -21,6 +21,7 @@ from pathlib import Path
 
 import numpy as np
 import pandas as pd
+from torch import nn
 
 import fedlab_widgets as fl
 
@@ -78,6 +79,11 @@ def table_with_names():
     return fl.from_frame(named_visits(), outcome="ill")
 
 
+def module():
+    """Its initial weights differ in every kernel, as a notebook's do."""
+    return nn.Sequential(nn.Linear(2, 4), nn.ReLU(), nn.Linear(4, 2))
+
+
 def small(task, **settings):
     usual = {"net": fl.MLP(hidden=(4,)), "partition": fl.IID(clients=3), "rounds": 3}
     return fl.Experiment(task=task, **usual | settings)
@@ -91,7 +97,37 @@ def central(task, **settings):
     return small(task, privatise=fl.CentralDP(epsilon=4), **settings)
 
 
+class Momentum(fl.ServerSGD):
+    """A user's part with the key that a built-in part had."""
+
+    lr: float = 0.5
+
+
+class Doubled(fl.SignFlip):
+    """A user's attack, which inherits the renamed field."""
+
+    scale: float = 2.0
+
+
+def renamed_parts():
+    """These parts, and `malicious`, had other names in a stored spec."""
+    parts = {"privatise": fl.CentralDP(epsilon=8), "encode": fl.SecureAggregation(), "server": fl.ServerMomentum()}
+    schedule = fl.Synchronous(sampler=fl.UniformSampler(m=4))
+    return small(
+        fl.Digits(), partition=fl.IID(clients=6), schedule=schedule, attack=fl.SignFlip(malicious=[1]), **parts
+    )
+
+
+def own_parts():
+    return small(fl.Digits(), server=Momentum(), attack=Doubled(malicious=0.34))
+
+
 RUNS = {
+    "builtin_renamed": renamed_parts,
+    "builtin_renamed_stopped": renamed_parts,
+    "builtin_buffered": lambda: small(fl.Digits(), schedule=fl.BufferedAsync(size=2), distribute=fl.LastSent()),
+    "builtin_own_parts": own_parts,
+    "builtin_own_parts_stopped": own_parts,
     "arrays": lambda: small(arrays()),
     "arrays_repeated": lambda: small(repeated_arrays()),
     "arrays_stopped": lambda: small(arrays()),
@@ -127,6 +163,10 @@ RUNS = {
 
 # By name: the experiment, and the other arguments of `fl.sweep`.
 SWEEPS = {
+    "sweep_renamed": (
+        lambda: small(fl.Digits(), attack=fl.SignFlip()),
+        {"axes": {"encode": [fl.Uncompressed(), fl.SecureAggregation()], "attack.malicious": [0.0, 0.34]}},
+    ),
     "sweep_plain": (RUNS["arrays"], {"axes": {"server.lr": [0.5, 1.0]}}),
     "sweep_private": (RUNS["private_table"], {"axes": {"local.epsilon": [1.0, 3.0]}}),
     "sweep_tuned": (
@@ -137,6 +177,7 @@ SWEEPS = {
 
 # By name: the experiment that the lab is opened with.
 LABS = {
+    "lab_module": lambda: small(arrays(), net=module()),
     "lab_builtin": lambda: small(fl.Digits()),
     "lab_arrays": RUNS["arrays"],
     "lab_private_table": RUNS["private_table"],

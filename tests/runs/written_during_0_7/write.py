@@ -106,7 +106,7 @@ SWEEPS = {f"sweep_{name}": (experiment, {"server.lr": [0.9]}) for name, experime
     "sweep_lists_of_parts": (lambda: two_clients(table()), {"local.correct": [[], [fl.Proximal()]]}),
     # The axis removed the control variates, so these runs are FedAvg under the name "scaffold".
     "sweep_erased_scaffold": (
-        lambda: two_clients(table(), method=fl.Scaffold()),
+        lambda: two_clients(table(), method=fl.SCAFFOLD()),
         {"local": {"two": fl.SGD(epochs=2), "three": fl.SGD(epochs=3)}},
     ),
 }

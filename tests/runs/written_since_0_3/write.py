@@ -111,7 +111,7 @@ SWEEPS = {
     "sweep_tuned": ((0, 6), "fedlc/local.lr=0.3/seed-0", lambda: tuned()),
     "sweep_in_tuning": ((0, 6), "anchored/local.lr=0.001/seed-1000", lambda: tuned()),
     "sweep_named": ((0, 7), "heterofl/seed-1", lambda: {
-        "experiment": small(), "axes": {"method": [fl.Scaffold(), fl.HeteroFL(), "pcb-merging", Anchored()]},
+        "experiment": small(), "axes": {"method": [fl.SCAFFOLD(), fl.HeteroFL(), "pcb-merging", Anchored()]},
         "seeds": 2}),
 }
 
@@ -168,7 +168,7 @@ def apart(job, *args):
 def said(folder):
     """What the package reports of a run folder."""
     run = fl.open_run(folder)
-    model = run.model(0) if isinstance(run.experiment.distribute, fl.KeepLayers) else run.model()
+    model = run.model(0) if isinstance(run.experiment.distribute, fl.LocalLayers) else run.model()
     return {"status": run.status, "history": columns(run.history), "clients": columns(run.clients), "code": run.code(),
             "weights": {name: float(value.double().sum()) for name, value in model.state_dict().items()}}
 

@@ -15,7 +15,7 @@ def experiment(name, work, data):
         local = fl.PrivateSGD(lr=work.lr, batch=work.batch, clip=CLIP, noise_multiplier=NOISE)
         return fl.Experiment(task=task, net=work.model, local=local, rounds=work.rounds)
     return fl.Experiment(task=task, net=work.model, local=fl.SGD(lr=work.lr, batch=work.batch), rounds=work.rounds,
-                         schedule=fl.Lockstep(sampler=fl.Fixed(m=COHORT)))
+                         schedule=fl.Synchronous(sampler=fl.UniformSampler(m=COHORT)))
 
 
 def run(name, work, data, out):

@@ -10,7 +10,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Warned
 from fedlab_widgets.core.user_code.redefinitions import outdated
-from fedlab_widgets.course.learner import QUESTIONS
+from fedlab_widgets.course.learner import BUILT_IN, QUESTIONS
 from fedlab_widgets.course.questions import find
 
 IMPORTS = "import copy\nimport torch\nimport fedlab_widgets as fl\nlearner = fl.Learner()"
@@ -42,9 +42,10 @@ def chains(source):
     small = fl.Experiment(task=task, partition=fl.Dirichlet(clients=5), local=fl.SGD(batch=32), rounds=2)
     census = fl.Experiment(partition=fl.IID(clients=2), local=fl.SGD(steps=3), rounds=2)
     uniform = fl.Mean(weights="uniform", denominator="expected")
-    clipping = source.Gaussian(clip=0.05, noise_multiplier=0)
+    gaussian, scaffold = (fl.CentralDP, fl.SCAFFOLD) if source is fl else (source.Gaussian, source.Scaffold)
+    clipping = gaussian(clip=0.05, noise_multiplier=0)
     return [
-        small.changed(method=source.Scaffold(), aggregate=source.Mean()),
+        small.changed(method=scaffold(), aggregate=source.Mean()),
         small.changed(method=source.FedAvg(), privatise=clipping, aggregate=uniform),
         census.changed(fairness=source.ParityPenalty(weight=50), aggregate=source.Mean()),
         small.changed(
@@ -57,7 +58,7 @@ def chains(source):
 @pytest.mark.filterwarnings("ignore:.*adds no noise")
 def test_the_chained_solutions_equal_the_built_in_methods(learner):
     for name in QUESTIONS:
-        assert getattr(learner, name) is getattr(fl, name)
+        assert getattr(learner, name) is getattr(fl, BUILT_IN.get(name, name))
         learner.add(written(name))
         assert getattr(fl.Learner(), name).__name__ == f"My{name}"
     for pair in zip(chains(learner), chains(fl), strict=True):

@@ -145,7 +145,7 @@ def test_a_method_that_keeps_layers_at_home_says_whose_answers_move(tmp_path):
         panel = WhatIf.of(fl.run(e, out=tmp_path / type(distribute).__name__, progress=False))
         return what_if.OWN in "".join(c.value for c in panel.children if isinstance(getattr(c, "value", None), str))
 
-    assert said(fl.KeepLayers()) and not said(fl.Broadcast())
+    assert said(fl.LocalLayers()) and not said(fl.Broadcast())
 
 
 def test_what_stands_still_is_on_top_and_the_report_is_folded():

@@ -94,7 +94,7 @@ def walk(widget):
 PLACES = {"sampler": "schedule.sampler", "correct": "local.correct", "evaluate": "evaluate.readings",
           "topology": "aggregate.topology", "oracle": "local.oracle"}
 FITS = {("correct", "control_variate"): fl.recipe("scaffold"), ("correct", "dynamic_regulariser"): fl.recipe("feddyn"),
-        ("privatise", "gaussian"): fl.recipe("dp-fedavg"), ("privatise", "adaptive_clip"): fl.recipe("dp-fedavg"),
+        ("privatise", "central_dp"): fl.recipe("dp-fedavg"), ("privatise", "adaptive_clip"): fl.recipe("dp-fedavg"),
         ("local", "vertical"): fl.recipe("vertical")}
 FITS |= {("task", name): fl.Experiment(task=name) for name, cls in catalogue("task").items()
          if issubclass(cls, Downloadable)}   # choosing one in the menu waits for its download
@@ -124,10 +124,12 @@ def test_on_opening_there_are_lines_and_no_field():
 
 @pytest.mark.parametrize(("slot", "name"), [
     ("aggregate", "bucketing"), ("attack", "alie"), ("correct", "contrastive"), ("distribute", "own_models"),
-    ("encode", "secure_sum"), ("evaluate", "writing"), ("fairness", "fair_thresholds"), ("local", "private_sgd"),
+    ("encode", "secure_aggregation"), ("evaluate", "writing"), ("fairness", "fair_thresholds"),
+    ("local", "private_sgd"),
     ("net", "different_nets"), ("network", "access_lines"), ("oracle", "grr"), ("partition", "by_columns"),
     ("personalise", "few_shot"), ("privatise", "adaptive_clip"), ("probe", "property_inference"),
-    ("sampler", "by_size"), ("schedule", "buffer"), ("server", "adaptive"), ("task", "cifar100"), ("task", "points"),
+    ("sampler", "by_size"), ("schedule", "buffered_async"), ("server", "adaptive"), ("task", "cifar100"),
+    ("task", "points"),
     ("topology", "attack_edges")])
 def test_a_part_can_be_chosen_and_shows_its_fields(form, slot, name):
     nested = {"topology": "gossip", "oracle": "heavy-hitters"}
@@ -166,7 +168,7 @@ def test_every_control_in_the_page_belongs_to_a_field():
 
 
 TEXTS = {"hidden": "32, 16", "batch": "16", "clip": "2.5",
-         "clients": "0, 1, 2", "name": "mine", "delta": "0.001", "cap": "5", "liars": "1, 4",
+         "clients": "0, 1, 2", "name": "mine", "delta": "0.001", "cap": "5", "malicious": "1, 4",
          "epsilon": "1.5", "groups": "2", "monitor": "loss", "patience": "3", "target": "0.9",
          "validation": "0.1", "adapt_steps": "3", "adapt_shots": "5"}
 
@@ -261,8 +263,8 @@ def test_target_epsilon(form):
 
 
 def test_a_choice_sets_what_it_needs_and_says_so(form):
-    typed(form, "privatise", "gaussian")
-    assert form.experiment.privatise == fl.Gaussian(noise_multiplier=None, epsilon=3.0) and form.problem == ""
+    typed(form, "privatise", "central_dp")
+    assert form.experiment.privatise == fl.CentralDP(noise_multiplier=None, epsilon=3.0) and form.problem == ""
     assert form.experiment.aggregate.denominator == "expected"
     assert "This also set Aggregator to Mean" in form.field("privatise").says.value
     form.show(fl.Experiment())
@@ -272,7 +274,7 @@ def test_a_choice_sets_what_it_needs_and_says_so(form):
 
 
 def test_noise_asks_for_clients_to_hide_among(form):
-    typed(form, "privatise", "gaussian")
+    typed(form, "privatise", "central_dp")
     more = form.field("privatise").advice
     assert more.description == "With 10 clients the noise dominates the updates: use 500"
     more.click()
@@ -450,7 +452,7 @@ def test_summaries_follow(form):
     typed(form, "attack", "sign_flip")
     assert form.sections["Attack"].button.description == "Attack: Sign flipping, 20% malicious, scale 10"
     for ids, who in (((9,), "client 9"), ((1, 4), "clients 1 and 4"), ((1, 2, 4), "clients 1, 2 and 4")):
-        form.show(form.experiment.changed(**{"attack.liars": ids}))
+        form.show(form.experiment.changed(**{"attack.malicious": ids}))
         assert f"Sign flipping, malicious {who}," in form.sections["Attack"].button.description
     typed(form, "privatise.clip", -1.0)
     assert "needs another value" in form.sections["Privacy"].button.description
@@ -501,6 +503,6 @@ def test_no_method_leaves_a_setting_behind(recipes, step):
 
 
 def test_privacy_asks_for_epsilon_first_and_says_plainly_what_it_changed(form):
-    typed(form, "privatise", "gaussian")
+    typed(form, "privatise", "central_dp")
     assert "epsilon" in form.field("privatise").body.nodes[0].path
     assert "uniform weights, divided by the expected cohort" in form.field("privatise").says.value

@@ -14,7 +14,7 @@ from fedlab_widgets.widgets.form.menu_choices import ChoiceCheck, refusals
 from fedlab_widgets.widgets.kit import field_texts
 from fedlab_widgets.widgets.kit.menu import Mark, Menu
 from fedlab_widgets.widgets.state.settings.menu_entries import choices
-from fedlab_widgets.widgets.state.settings.menu_groups import grouped, tag_of, when
+from fedlab_widgets.widgets.state.settings.menu_groups import grouped, when
 from fedlab_widgets.widgets.state.settings.settings import Settings
 from fedlab_widgets.widgets.state.settings.trial import TRAINING
 
@@ -64,7 +64,7 @@ def test_what_is_chosen_is_never_off():
 @pytest.mark.parametrize("slot", TAGGED)
 def test_every_part_of_a_long_menu_has_a_group_and_every_group_a_line(slot):
     for name, cls in catalogue(slot).items():
-        assert tag_of(cls) in cls.menu_groups, name
+        assert cls.tag in cls.menu_groups, name
         assert when(cls).startswith("Use it ")
 
 
@@ -89,7 +89,7 @@ def test_a_recipe_of_ones_own_has_no_group_and_one_entered_again_keeps_its():
 def test_no_line_speaks_of_what_is_not_there():
     for slot, parts in catalogue().items():
         lines = next(iter(parts.values())).menu_groups
-        assert set(lines) <= {*map(tag_of, parts.values())}, slot
+        assert set(lines) <= {cls.tag for cls in parts.values()}, slot
 
 
 def test_parts_of_a_group_stand_together_and_in_its_order():
@@ -134,12 +134,12 @@ def test_a_visit_finds_what_is_off_and_why_and_a_change_discards_it():
 def test_what_a_recipe_knows_how_to_make_fit_can_be_chosen():
     form = Form()
     marks = marks_of(form, "privatise")
-    assert set(marks) == {"discrete_gaussian", "limited_domain"}   # central DP brings its mean
+    assert set(marks) == {"distributed_dp", "limited_domain"}   # central DP brings its mean
     assert not any(mark["off"] for mark in marks.values())
-    assert marks["discrete_gaussian"]["note"] == "also changes Compression"
+    assert marks["distributed_dp"]["note"] == "also changes Compression"
     control = form.field("privatise").control
-    control.set_state({"index": [value for _, value in control.options].index("discrete_gaussian")})
-    assert form.experiment.privatise.name == "discrete_gaussian" and form.problem == ""
+    control.set_state({"index": [value for _, value in control.options].index("distributed_dp")})
+    assert form.experiment.privatise.name == "distributed_dp" and form.problem == ""
 
 
 def test_what_fits_with_a_change_that_waits_is_free():
@@ -201,8 +201,8 @@ def test_other_recipes_shut_no_choice_off_for_good(name):
 
 
 def test_reasons_are_safe_html_and_say_both_kinds():
-    said = refusals("aggregate", {"krum": Mark("not now", True, "aggregate = krum <b> fails"),
-                                  "bulyan": Mark("not now", True, "aggregate = bulyan <b> fails"),
+    said = refusals("aggregate", {"krum": Mark("not now", True, "aggregate = Krum <b> fails"),
+                                  "bulyan": Mark("not now", True, "aggregate = Bulyan <b> fails"),
                                   "mean": Mark("also changes privacy", False, "needs more")}, fl.Experiment())
     assert "2 cannot be chosen now; 1 also changes another setting: why?" in said
     assert "<b>Krum and Bulyan</b>: this choice &lt;b&gt; fails</li>" in said

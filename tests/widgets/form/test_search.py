@@ -46,7 +46,7 @@ def test_a_field_of_a_part_that_is_not_there_offers_the_part(box):
     box.submit("epsilon")
     assert box.choices[:2] == ["Use Central DP", "Use Local DP"] and box.form.experiment == SMALL
     box.pick(1)
-    assert box.form.experiment.privatise == fl.LocalNoise(epsilon=3)
+    assert box.form.experiment.privatise == fl.LocalDP(epsilon=3)
     box.submit("epsilon")
     assert box.revealed == ["privatise.epsilon"]
 

@@ -44,8 +44,8 @@ def form():
 
 @pytest.mark.parametrize("path, value, word", [
     ("local.lr", 0.5, "0.5"), ("rounds", 7, "7"), ("seed", 3, "3"), ("local.steps", 4, "4"),
-    ("schedule.sampler", fl.Fixed(m=7), "7"), ("schedule.clients", (0, 1, 2, 5), "0–2, 5"),
-    ("attack", fl.SignFlip(liars=0.2, scale=10), "20%"), ("aggregate.f", 1, "1"), ("evaluate.every", 5, "5"),
+    ("schedule.sampler", fl.UniformSampler(m=7), "7"), ("schedule.clients", (0, 1, 2, 5), "0–2, 5"),
+    ("attack", fl.SignFlip(malicious=0.2, scale=10), "20%"), ("aggregate.f", 1, "1"), ("evaluate.every", 5, "5"),
     ("net", nn.Linear(3, 2), "Linear"), ("evaluate.readings", PLAIN.evaluate.readings[::-1], "Accuracy")])
 def test_one_change_is_one_chip_that_undoes_it(path, value, word):
     start = fl.Experiment(aggregate="krum", partition=fl.Dirichlet(clients=12, alpha=3))
@@ -65,7 +65,7 @@ def test_a_keyword_of_a_function_is_a_chip_without_its_data():
 
 
 def test_a_required_value_names_what_requires_it():
-    e = next(e for e in EVERY if e.privatise and e.privatise.name == "discrete_gaussian" and e.name == "fedavg")
+    e = next(e for e in EVERY if e.privatise and e.privatise.name == "distributed_dp" and e.name == "fedavg")
     with pytest.raises(fl.BadInput, match="DistributedDP"):
         without(e, "encode")
 
@@ -101,7 +101,7 @@ def test_different_experiments_look_different_and_every_chip_can_go(experiments)
             else:
                 break
         # Only these choices of a menu require a part that the menus do not show.
-        assert not paths or e.partition.splits_columns or (paths, e.privatise.name) == (["encode"], "discrete_gaussian")
+        assert not paths or e.partition.splits_columns or (paths, e.privatise.name) == (["encode"], "distributed_dp")
 
 
 @some_or_all

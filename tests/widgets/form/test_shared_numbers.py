@@ -1,5 +1,7 @@
 """Replacing a part in a menu changes one thing, and the lab names any number that differs as well."""
 
+import re
+
 import pytest
 from pydantic import Field
 
@@ -23,11 +25,11 @@ PRIVATE = SETTING.changed(aggregate=fl.Mean(weights="uniform", denominator="expe
     [
         (fl.Krum, {"f": 4, "select": 12}, SETTING),
         (fl.TopK, {"fraction": 0.01}, SETTING),
-        (fl.Gaussian, {"clip": 0.5, "epsilon": 8}, PRIVATE),
+        (fl.CentralDP, {"clip": 0.5, "epsilon": 8}, PRIVATE),
     ],
 )
 def test_a_users_version_and_the_built_in_keep_each_others_numbers(cls, numbers, setting):
-    own = getattr(run_cell(fl.source(cls)), f"My{cls.__name__}")(**numbers)
+    own = getattr(run_cell(source := fl.source(cls)), re.search(r"class (My\w+)", source)[1])(**numbers)
     settings = Settings(setting.changed(**{cls.slot: own}))
     for part in (cls(**numbers), own):
         before = settings.experiment
@@ -46,7 +48,7 @@ def test_a_number_with_another_default_or_beyond_the_limits_is_dropped():
     assert kept_numbers(fl.TopK(fraction=0.15), Limited, ()) == {"fraction": 0.15}
     assert kept_numbers(fl.TopK(fraction=0.5), Limited, ()) == {}
     assert kept_numbers(fl.TopK(fraction=0.5), Rescaled, ()) == {}
-    assert kept_numbers(fl.Gaussian(noise_multiplier=2), fl.Gaussian, ["epsilon"]) == {}
+    assert kept_numbers(fl.CentralDP(noise_multiplier=2), fl.CentralDP, ["epsilon"]) == {}
 
 
 def test_a_lesson_shows_a_methods_own_numbers_and_not_its_unused_learning_rate():
@@ -56,6 +58,6 @@ def test_a_lesson_shows_a_methods_own_numbers_and_not_its_unused_learning_rate()
 
 
 def test_an_edited_number_counts_beside_the_new_entry():
-    own = run_cell(fl.source(fl.Gaussian)).MyGaussian(clip=0.5)
-    found = worded_choices(PRIVATE.changed(privatise=own), PRIVATE.changed(privatise=fl.Gaussian()))
+    own = run_cell(fl.source(fl.CentralDP)).MyGaussian(clip=0.5)
+    found = worded_choices(PRIVATE.changed(privatise=own), PRIVATE.changed(privatise=fl.CentralDP()))
     assert [change.key for change in found] == ["privatise", "privatise.clip"]

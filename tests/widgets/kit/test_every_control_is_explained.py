@@ -18,7 +18,7 @@ from fedlab_widgets.widgets.lab.lab import Lab
 
 pytestmark = pytest.mark.slow
 QUICK = fl.Experiment(name="quick", partition=fl.ByGroup(clients=3), rounds=1,
-                      privatise=fl.Gaussian(noise_multiplier=1.0),
+                      privatise=fl.CentralDP(noise_multiplier=1.0),
                       aggregate=fl.Mean(weights="uniform", denominator="expected"))
 
 

@@ -196,7 +196,8 @@ def test_runs_and_curves_of_an_own_module_return_after_a_restart(python, tmp_pat
 
 def test_two_notebooks_in_one_folder_have_notes_of_their_own(tmp_path, monkeypatch):
     def opened(notebook):
-        monkeypatch.setattr("sys.argv", [notebook])
+        (tmp_path / notebook).touch()
+        monkeypatch.setattr("sys.argv", [str(tmp_path / notebook)])
         monkeypatch.setattr(open_labs, "_OPEN", {})  # as after a restart
         lab = fl.Lab(SMALL, tmp_path)
         lab.bar.speed.value = 0.0

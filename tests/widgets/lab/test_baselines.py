@@ -6,12 +6,12 @@ import math
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import bare_recipe
 from fedlab_widgets.widgets.state.baselines import baseline_of
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
+from tests.small_recipes import light_recipe
 from tests.widgets.lab.driving import click
 
-ATTACKED = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), attack=fl.SignFlip(liars=(0,), scale=10),
+ATTACKED = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), attack=fl.SignFlip(malicious=(0,), scale=10),
                          rounds=2)
 
 
@@ -97,7 +97,7 @@ def test_stopping_a_baseline_starts_nothing_else(lab):
     ("ditto", "mean_client", "mean_client"), ("backdoor", "headline", "attack_success"),
     ("fedavg", "accuracy", "accuracy")])
 def test_the_plot_and_its_headline_show_the_recipes_metric(lab, name, field, column):
-    run = trained(lab, bare_recipe(name).changed(task=fl.Digits(), partition=fl.IID(clients=5), net=fl.Logistic(),
+    run = trained(lab, light_recipe(name).changed(task=fl.Digits(), partition=fl.IID(clients=5), net=fl.Logistic(),
                                                  rounds=2, **{"local.epochs": 1}))
     assert next(iter(lab.board.runs()[0].curves())) == field
     assert [row[field] for row in lab.board.table()] == [row[column] for row in run.rows]

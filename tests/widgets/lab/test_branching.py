@@ -83,7 +83,7 @@ def test_the_form_follows_the_slider_until_it_is_edited(shown):
     assert lab.board.runs()[1].relation.distance == 1, "the branch has these settings, but not from the start"
 
 
-@pytest.mark.parametrize("changes", [{"net.hidden": (4,)}, {"distribute": fl.KeepLayers(layers=("1.*",))}])
+@pytest.mark.parametrize("changes", [{"net.hidden": (4,)}, {"distribute": fl.LocalLayers(layers=("1.*",))}])
 def test_a_change_that_cannot_continue_offers_a_fresh_start(shown, changes):
     lab = shown.lab
     step(lab, 1)

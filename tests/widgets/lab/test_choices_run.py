@@ -101,7 +101,7 @@ def test_exactly_the_marked_entries_conflict(screen, key):
 
 def test_the_quick_check_does_not_calibrate_noise_but_an_extreme_target_is_checked(monkeypatch):
     mean = fl.Mean(weights="uniform", denominator="expected")
-    private = DIGITS.changed(privatise=fl.Gaussian(epsilon=3), aggregate=mean)
+    private = DIGITS.changed(privatise=fl.CentralDP(epsilon=3), aggregate=mean)
     assert verdict.verdict_of(private.changed(**{"privatise.epsilon": 9999})).problems
     monkeypatch.setattr("fedlab_widgets.core.accounting.accountant._calibrated", None)
     assert not verdict.verdict_of(private).problems
@@ -113,15 +113,15 @@ def test_data_without_groups_get_a_partition_with_an_effect(screen, task):
     assert s.set(task=task).partition == fl.Dirichlet(clients=8) and s.notice["actions"] == ["Undo"]
 
 
-@pytest.mark.parametrize("mechanism", ["gaussian", "laplace"])
+@pytest.mark.parametrize("mechanism", ["central_dp", "laplace"])
 def test_secure_aggregation_makes_room_for_local_noise(screen, mechanism):
-    s = screen(DIGITS.changed(privatise=fl.LocalNoise(epsilon=0.2, mechanism=mechanism), encode="secure_sum",
+    s = screen(DIGITS.changed(privatise=fl.LocalDP(epsilon=0.2, mechanism=mechanism), encode="secure_aggregation",
                               net=fl.Logistic(), rounds=1))
     assert s.set(clients=100).encode.fraction < 20 and s.start().status == "finished"
 
 
 def test_secure_aggregation_makes_room_for_attackers(screen):
-    s = screen(DIGITS.changed(encode="secure_sum", partition=fl.IID(clients=300)))
+    s = screen(DIGITS.changed(encode="secure_aggregation", partition=fl.IID(clients=300)))
     assert s.set(malicious=30).encode.fraction == 16 and s.set(malicious=0).encode.fraction is None
 
 
@@ -135,7 +135,8 @@ def test_epochs_and_compression(screen):
     s = screen(DIGITS.changed(local=fl.SGD(steps=5)))
     assert s.shows("epochs") is None
     assert s.set(epochs=4, encode="top_k") == DIGITS.changed(local=fl.SGD(epochs=4), encode=fl.TopK())
-    assert s.set(privatise="secure_sum", encode="sign").encode.name == "secure_sum"   # read-only meanwhile
+    assert s.set(privatise="secure_aggregation",
+                 encode="sign").encode.name == "secure_aggregation"   # read-only meanwhile
 
 
 def test_menus_open_with_few_entries_and_the_users_own(screen):
@@ -192,8 +193,8 @@ def test_a_users_invalid_scenario_is_reported_on_the_click(screen):
 
 @pytest.mark.release
 @pytest.mark.parametrize("task, choice", [
-    *((task, {"privatise": name}) for task in ("adult", "digits") for name in ("gaussian", "adaptive_clip")),
-    ("adult", {"epsilon": 0.5, "privatise": "gaussian"})])
+    *((task, {"privatise": name}) for task in ("adult", "digits") for name in ("central_dp", "adaptive_clip")),
+    ("adult", {"epsilon": 0.5, "privatise": "central_dp"})])
 def test_the_advice_to_use_more_clients_helps(screen, tmp_path, task, choice):
     s = screen()
     few = s.set(task=task, **choice)
@@ -204,8 +205,8 @@ def test_the_advice_to_use_more_clients_helps(screen, tmp_path, task, choice):
     assert min(after) > max(before)
 
 
-@pytest.mark.parametrize("choice", [{"privatise": "local_noise"}, {"privatise": "correlated_noise"},
-                                    {"epsilon": 0.5, "privatise": "gaussian"}])
+@pytest.mark.parametrize("choice", [{"privatise": "local_dp"}, {"privatise": "correlated_noise"},
+                                    {"epsilon": 0.5, "privatise": "central_dp"}])
 def test_more_clients_are_not_advised_where_too_few_are_possible(screen, choice):
     s = screen(DIGITS.changed(rounds=30))
     s.set(**choice)

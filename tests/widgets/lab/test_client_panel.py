@@ -137,7 +137,7 @@ def test_shown_images_have_the_plain_predictions_of_a_users_model(train):
     x = torch.rand(200, 3, 4, 4, generator=torch.Generator().manual_seed(0)).round()
     task = fl.from_datasets(torch.utils.data.TensorDataset(x, torch.arange(200) % 3))
     net = torch.nn.Sequential(torch.nn.Flatten(), torch.nn.Linear(48, 3))
-    attack = fl.Backdoor(liars=(1,), value=1.0, factor=1.0, share=0.1)
+    attack = fl.Backdoor(malicious=(1,), value=1.0, factor=1.0, share=0.1)
     run = train(fl.Experiment(task=task, net=net, partition=fl.IID(clients=2), attack=attack, rounds=1))
     sections = Page(run).ask()
     for key in ("mistakes", "trigger"):
@@ -205,6 +205,6 @@ def test_a_sentence_says_why_there_are_no_scores(changes, reason, train, slow_ba
 
 @pytest.mark.slow
 def test_a_client_should_not_join_a_poisoned_federation(train):
-    join = Page(train(DIGITS.changed(attack=fl.SignFlip(liars=(0, 2, 3))))).ask()["join"]
+    join = Page(train(DIGITS.changed(attack=fl.SignFlip(malicious=(0, 2, 3))))).ask()["join"]
     assert join["verdict"] == "worse"
     assert [result["verdict"] for result in join["results"]] == ["worse", "worse"]

@@ -114,9 +114,9 @@ def test_the_last_one_stays_in():
 def test_the_first_liar_brings_an_attack_and_the_last_takes_it_away():
     w = Wired()
     assert w.send("liar", 3, True).startswith("Client 3 is malicious now.")
-    assert w.e.attack == fl.SignFlip(liars=(3,), scale=10) and w.asked == [{"attackers": (3,)}]
+    assert w.e.attack == fl.SignFlip(malicious=(3,), scale=10) and w.asked == [{"attackers": (3,)}]
     w.send("liar", 1, True)
-    assert w.e.attack.liars == (1, 3)
+    assert w.e.attack.malicious == (1, 3)
     assert w.table.table["chosen"] == "All clients included; 2 malicious (Sign flipping)."
     w.send("liar", 1, False)
     w.send("liar", 3, False)
@@ -124,29 +124,29 @@ def test_the_first_liar_brings_an_attack_and_the_last_takes_it_away():
 
 
 def test_an_attack_is_remembered():
-    w = Wired(DIGITS.changed(attack=fl.SignFlip(liars=(2, 5), scale=7.0)))
+    w = Wired(DIGITS.changed(attack=fl.SignFlip(malicious=(2, 5), scale=7.0)))
     w.send("nobody")
     assert w.e.attack is None and w.table.table["nobody"]
     w.send("liar", 5, True)
-    assert w.e.attack == fl.SignFlip(liars=(5,), scale=7.0)
+    assert w.e.attack == fl.SignFlip(malicious=(5,), scale=7.0)
 
 
 @pytest.mark.parametrize("seed", range(2))
 def test_liars_by_share_are_those_of_the_run(seed):
-    e = DIGITS.changed(attack=fl.LabelFlip(liars=0.3), seed=seed)
+    e = DIGITS.changed(attack=fl.LabelFlip(malicious=0.3), seed=seed)
     plan = prepare(e, world_of(e, torch.device("cpu")))
     w = Wired(e)
     assert [i for i, lies in enumerate(w.column(LIES)) if lies] == plan.liars.tolist() and len(plan.liars) == 3
     assert torch.equal(liars(e.attack, 10, seed), plan.liars)
     first, *others = plan.liars.tolist()
     said = w.send("liar", first, False)
-    assert w.e.attack == fl.LabelFlip(liars=tuple(others)) and "fraction (0.3)" in said
+    assert w.e.attack == fl.LabelFlip(malicious=tuple(others)) and "fraction (0.3)" in said
 
 
 def test_fewer_clients_drop_those_that_are_gone():
-    w = Wired(DIGITS.changed(**{"schedule.clients": (1, 3, 8, 9), "attack": fl.SignFlip(liars=(2, 9))}))
+    w = Wired(DIGITS.changed(**{"schedule.clients": (1, 3, 8, 9), "attack": fl.SignFlip(malicious=(2, 9))}))
     w.form.field("partition.clients").control.set_state({"value": 5})
-    assert w.e.schedule.clients == (1, 3) and w.e.attack.liars == (2,)
+    assert w.e.schedule.clients == (1, 3) and w.e.attack.malicious == (2,)
     w.form.field("partition.clients").control.set_state({"value": 1})
     assert w.e.schedule.clients is None and w.e.attack is None and w.e.partition.clients == 1
     assert not w.form.problem
@@ -160,21 +160,8 @@ class Whoever(Schedule):
     def next(self, world, state):
         raise NotImplementedError
 
-    def eligible(self, clients):
-        return range(clients)
-
-    def rate(self, clients):
-        return 1.0
-
-    def asked(self, clients):
-        return clients
-
-    @property
-    def certain(self):
-        return True
-
-    def sampling(self, clients):
-        return None
+    def participation(self, clients):
+        return fl.Participation(range(clients), 1.0, exact=True)
 
 
 def test_a_schedule_that_chooses_itself():
@@ -293,8 +280,8 @@ def test_a_tick_that_would_name_a_crowd_is_refused_with_the_way_out():
     said = w.send("part", 3, False)
     assert "At most 10,000 clients" in said and "participation" in said and "fl.Synchronous" in said
     assert not w.asked and w.e.schedule.clients is None and w.table.table["rows"][3][PART]
-    w.form.host.submit("attack", {"part": "sign_flip", "liars": 1.0})
-    assert "At most 10,000 malicious" in w.send("liar", 3, False) and w.e.attack.liars == 1.0
+    w.form.host.submit("attack", {"part": "sign_flip", "malicious": 1.0})
+    assert "At most 10,000 malicious" in w.send("liar", 3, False) and w.e.attack.malicious == 1.0
     w.form.host.submit("schedule.clients", (1, 2))   # few are named: ticks go on
     assert w.send("part", 3, True) == "" and w.e.schedule.clients == (1, 2, 3)
     w = Wired(fl.Experiment(partition=fl.IID(clients=NAMED + 1)))
@@ -304,5 +291,5 @@ def test_a_tick_that_would_name_a_crowd_is_refused_with_the_way_out():
 @pytest.mark.parametrize(("change", "said"), [({}, True), ({"attack.scale": 10}, False), *(
     ({"aggregate": rule}, False) for rule in ("median", "majority_sign", "norm_clipping"))])
 def test_a_lie_too_weak_to_show_is_said(change, said):
-    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), attack=fl.SignFlip(liars=0.2, scale=1))
+    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), attack=fl.SignFlip(malicious=0.2, scale=1))
     assert ("set attack.scale above 4 " in str([*fl.stream(e.changed(rounds=1, **change))])) is said   # 8 against 2

@@ -125,11 +125,11 @@ def test_there_is_no_button_where_thresholds_do_not_apply(tmp_path):
     assert advice(found, E).changes and advice(found.under("odds"), E).changes["fairness"][0].gap == "odds"
     ages = E.changed(task=fl.Adult(sensitive="age"), partition=fl.IID(clients=2), rounds=1)
     assert advice(fl.run(ages, out=tmp_path / "ages", progress=False).predictions(), ages).changes
-    for e in (E.changed(fairness=fl.FairThresholds()), E.changed(privatise=fl.LocalNoise(epsilon=3.0)),
+    for e in (E.changed(fairness=fl.FairThresholds()), E.changed(privatise=fl.LocalDP(epsilon=3.0)),
               E.changed(**{"evaluate.readings": [fl.Decomposition(epsilon=1.0)]})):
         assert advice(found, e).text and advice(found, e).changes is None
-    central = {"privatise": fl.Gaussian(epsilon=3.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
-    for private in ({"local": fl.PrivateSGD()}, central, {"encode": fl.SecureSum()}):
+    central = {"privatise": fl.CentralDP(epsilon=3.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
+    for private in ({"local": fl.PrivateSGD()}, central, {"encode": fl.SecureAggregation()}):
         assert advice(found, E.changed(**private)).changes == {"fairness": (fl.FairThresholds(),)}
 
 

@@ -13,7 +13,7 @@ from fedlab_widgets.widgets.disparity.slice_finder import SliceFinder
 from fedlab_widgets.widgets.kit.job import Job
 
 SMALL = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), net=fl.Logistic(), rounds=2,
-                      schedule=fl.Lockstep(clients=(0, 1, 3)), attack=fl.LabelFlip(liars=[1]))
+                      schedule=fl.Synchronous(clients=(0, 1, 3)), attack=fl.LabelFlip(malicious=[1]))
 
 
 @pytest.fixture

@@ -9,10 +9,10 @@ import ipywidgets
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.compat.moved_recipes import bare_recipe
 from fedlab_widgets.widgets.lab.lab import Lab
 from fedlab_widgets.widgets.state.settings.menu_words import in_menu_words
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
+from tests.small_recipes import light_recipe
 from tests.widgets.lab.driving import buttons, click, end, runner
 
 QUICK = fl.Experiment(name="quick", partition=fl.ByGroup(clients=4), net=fl.MLP(hidden=(8,)), rounds=3,
@@ -203,7 +203,7 @@ def test_clients_are_picked_in_their_table(lab):
     lab.table._handle_custom_msg({"op": "part", "client": 1, "on": False}, [])
     assert lab.experiment.schedule.clients == (0, 2, 3)
     lab.table._handle_custom_msg({"op": "liar", "client": 2, "on": True}, [])
-    assert lab.experiment.attack == fl.SignFlip(liars=(2,), scale=10)
+    assert lab.experiment.attack == fl.SignFlip(malicious=(2,), scale=10)
     lab.start()
     run = asyncio.run(lab.wait(60))
     assert run.clients.trips.tolist() == [3, 0, 3, 3] and run.clients.liar.tolist() == [False, False, True, False]
@@ -225,7 +225,7 @@ def test_the_code_of_the_form_makes_the_same_experiment(lab):
 
 @pytest.mark.slow
 def test_what_a_run_warns_of_is_said_once(lab):
-    lab.form.show(bare_recipe("dp-fedavg").changed(**{"task": fl.Digits(), "partition": fl.IID(clients=5),
+    lab.form.show(light_recipe("dp-fedavg").changed(**{"task": fl.Digits(), "partition": fl.IID(clients=5),
                                                       "rounds": 3, "privatise.delta": 0.5,
                                                       "privatise.noise_multiplier": 1.0}))
     lab.start()

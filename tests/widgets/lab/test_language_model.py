@@ -27,7 +27,7 @@ def test_the_lab_shows_perplexity_bytes_and_samples(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     model = tiny_model(tmp_path / "model")
     lab = fl.Lab(fl.Experiment(task=fl.from_texts(tiny_texts(), tokenizer=model), partition=fl.IID(clients=2), rounds=2,
-                               net=fl.Lora(of=fl.HuggingFace(path=model)), local=fl.AdamW(steps=2, batch=4)))
+                               net=fl.LoRA(of=fl.HuggingFace(path=model)), local=fl.AdamW(steps=2, batch=4)))
     lab.bar.speed.value = 0.0
     lab.start()
     run = asyncio.run(lab.wait())

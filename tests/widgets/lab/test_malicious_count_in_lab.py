@@ -16,13 +16,16 @@ def test_lab_shows_the_count(tmp_path, monkeypatch):
     lab.close()
     assert controls(COUNTED, 10)["malicious"].value == 30
     assert [chip.text for chip in chips(COUNTED)][0].endswith(", 3 malicious clients")
-    assert run_names([COUNTED, COUNTED.changed(**{"attack.liars": 0.1})]) == ["3 malicious clients", "10% malicious"]
+    assert run_names([COUNTED, COUNTED.changed(**{"attack.malicious": 0.1})]) == [
+        "3 malicious clients",
+        "10% malicious",
+    ]
 
 
 def test_ticking_a_client_replaces_the_count_by_ids():
     first, *others = client_roles.ids(client_roles.malicious(COUNTED, 10))
     attackers = client_roles.with_malice(COUNTED, 10, first, False)["attackers"]
-    assert client_roles.corruption(COUNTED, attackers) == {"attack": fl.SignFlip(liars=others)}
+    assert client_roles.corruption(COUNTED, attackers) == {"attack": fl.SignFlip(malicious=others)}
     assert len(others) == 2
 
 

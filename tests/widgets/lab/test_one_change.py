@@ -25,7 +25,7 @@ pytestmark = pytest.mark.slow
 
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), rounds=3)
 USUAL = fl.Experiment()
-CENTRAL = {"privatise": fl.Gaussian(epsilon=3.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
+CENTRAL = {"privatise": fl.CentralDP(epsilon=3.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
 
 
 @pytest.mark.parametrize(("before", "after", "names"), [
@@ -35,12 +35,12 @@ CENTRAL = {"privatise": fl.Gaussian(epsilon=3.0), "aggregate": fl.Mean(weights="
     (CENTRAL, CENTRAL | {"privatise.epsilon": 8}, ["ε 8"]),
     ({}, CENTRAL | {"partition.clients": 20, "rounds": 5}, ["20 clients", "Central DP", "5 rounds"]),
     ({}, {"partition": fl.Dirichlet(clients=20)}, ["Dirichlet", "20 clients"]),
-    ({}, {"schedule.sampler": fl.Fixed(m=5)}, ["Participation 50%"]),
+    ({}, {"schedule.sampler": fl.UniformSampler(m=5)}, ["Participation 50%"]),
     ({}, {"aggregate.weights": "uniform"}, ["Weights: uniform"]), ({}, {"name": "another"}, []),
     ({"fairness": fl.ParityPenalty()}, {"fairness": fl.ParityPenalty(weight=3)}, ["Penalty weight 3"]),
     ({"aggregate": "median"}, {"method": fl.FedProx(), "aggregate": "mean"}, ["FedProx", "Mean"]),
     ({}, {"server": fl.Adaptive()}, ["FedAdam"]),
-    ({}, {"local": fl.SGD().private(shared_by=10), "encode": fl.SecureSum()}, ["Distributed DP-SGD"]),
+    ({}, {"local": fl.SGD().private(shared_by=10), "encode": fl.SecureAggregation()}, ["Distributed DP-SGD"]),
     ({"name": "mine"}, {"name": "mine", "local.correct": fl.Proximal(), "aggregate": "median"}, ["FedProx", "Median"]),
     ({"method": fl.FedProx()}, {"method": fl.FedProx(), "personalise": fl.FineTune()}, ["Local fine-tuning"]),
     ({"method": fl.FedLC()}, {"method": fl.FedLC(), "local.lr": 0.5}, ["Learning rate 0.5"])])

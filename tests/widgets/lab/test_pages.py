@@ -53,13 +53,6 @@ def test_a_tab_returns_to_the_page_that_was_open_in_it(lab):
     assert pages.chosen == "Audit"
 
 
-@pytest.mark.parametrize("title", ["Sweep", "Tuning"])
-def test_a_former_page_names_its_successor(lab, title):
-    lab.pages.chosen = "Privacy"
-    lab.pages.chosen = title
-    assert lab.pages.chosen == "Privacy" and "fl.SweepPanel" in lab._problem.value
-
-
 def test_runs_made_elsewhere_are_listed_when_the_page_is_opened_again(lab):
     lab.pages.chosen = "Runs"
     lab.pages.chosen = "Export"
@@ -76,7 +69,7 @@ def test_method_state_is_listed_while_the_run_has_any(lab):
     assert tabs(lab) == FIVE
 
 
-@pytest.mark.parametrize("privatise", [fl.Gaussian(), fl.AdaptiveClip(), fl.LocalNoise()], ids=lambda part: part.name)
+@pytest.mark.parametrize("privatise", [fl.CentralDP(), fl.AdaptiveClip(), fl.LocalDP()], ids=lambda part: part.name)
 def test_standing_notes_are_on_the_privacy_page_and_not_under_the_plots(lab, privatise):
     lab.pages.chosen = "Privacy"
     run = train(lab, QUICK.changed(privatise=privatise, aggregate=fl.recipe("dp-fedavg").aggregate))
@@ -87,6 +80,6 @@ def test_standing_notes_are_on_the_privacy_page_and_not_under_the_plots(lab, pri
 
 def test_a_lab_without_pages_keeps_the_notes_under_the_plots(tmp_path):
     lab = fl.Lab(out=tmp_path, name=str(tmp_path), projector=True)
-    notes = Notices(train(lab, QUICK.changed(privatise=fl.LocalNoise())).events).privacy_notes
+    notes = Notices(train(lab, QUICK.changed(privatise=fl.LocalDP())).events).privacy_notes
     assert notes and all(escape(note) in lab._warned.value for note in notes)
     lab.retire()

@@ -49,7 +49,7 @@ def test_one_click_trains_a_paper_beside_its_rival_with_the_claim_and_the_result
 
 @pytest.mark.release
 def test_every_paper_with_a_recipe_is_offered_even_if_it_conflicts_with_the_settings(screen, started, monkeypatch):
-    monkeypatch.setattr(fl.FashionMnist, "available", True)
+    monkeypatch.setattr(fl.FashionMNIST, "available", True)
     s = screen()
     for paper in (paper for paper in papers().values() if paper.recipe):
         s.send(op="act", label=offer_for(s, paper.name))
@@ -59,7 +59,7 @@ def test_every_paper_with_a_recipe_is_offered_even_if_it_conflicts_with_the_sett
 def test_a_download_and_a_long_wait_are_stated_first(screen, started, monkeypatch, tmp_path):
     monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path / "cache"))
     downloads = []
-    monkeypatch.setattr(fl.FashionMnist, "download", lambda task, progress: downloads.append(task))
+    monkeypatch.setattr(fl.FashionMNIST, "download", lambda task, progress: downloads.append(task))
     s = screen()
     assert "min" in offer_for(s, "DP-OPT") and "MB" in (offer := offer_for(s, "FedCAC")) and not downloads
     s.send(op="act", label=offer)

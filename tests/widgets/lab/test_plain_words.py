@@ -23,7 +23,8 @@ def test_every_featured_entry_has_its_plain_line(screen):
 
 
 @pytest.mark.parametrize(("message", "expected"), [
-    ("fairness = afl needs it, but encode = secure_sum hides it; set encode to 'update', or fairness to 'term'",
+    ("fairness = AFL needs it, but encode = SecureAggregation hides it; set encode to 'Uncompressed', or fairness to "
+     "'term'",
      "AFL needs it, but Secure aggregation hides it; set Compression to Uncompressed, or Fairness to TERM"),
     ("encode has nothing to act on; leave encode at its default",
      "Compression has nothing to act on; leave Compression at its default"),
@@ -36,9 +37,9 @@ def test_settings_get_their_labels_and_users_text_stays(message, expected):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("key", "value", "menus"), [
-    ("privatise", "gaussian", ["aggregate"]),
-    pytest.param("privatise", "gaussian", ["method", "aggregate", "fairness"], marks=pytest.mark.release),
-    pytest.param("privatise", "secure_sum", ["method", "aggregate", "fairness"], marks=pytest.mark.release),
+    ("privatise", "central_dp", ["aggregate"]),
+    pytest.param("privatise", "central_dp", ["method", "aggregate", "fairness"], marks=pytest.mark.release),
+    pytest.param("privatise", "secure_aggregation", ["method", "aggregate", "fairness"], marks=pytest.mark.release),
     pytest.param("aggregate", "krum", ["method", "fairness", "privatise"], marks=pytest.mark.release)])
 def test_no_conflict_is_worded_as_code(screen, key, value, menus):
     s, conflicts = screen(DIGITS), 0
@@ -55,7 +56,7 @@ def test_no_conflict_is_worded_as_code(screen, key, value, menus):
 def test_reset_restores_the_initial_settings_and_can_be_undone(screen):
     s = screen(DIGITS, fixed={"rounds": 1})
     assert not s.lab.setup.state["edited"]
-    edited = s.set(aggregate="krum", privatise="gaussian")
+    edited = s.set(aggregate="krum", privatise="central_dp")
     assert s.notice["kind"] == "conflict" and s.lab.setup.state["edited"]
     s.send(op="restore")
     assert s.lab.experiment == DIGITS.changed(rounds=1) and not (s.lab.form.problem or s.lab.setup.state["edited"])
@@ -66,7 +67,7 @@ def test_reset_restores_the_initial_settings_and_can_be_undone(screen):
 def test_a_lesson_has_the_controls_of_its_settings_and_no_others(screen):
     s = screen(DIGITS, show=("aggregate", "local.lr", "partition"), fixed={"partition.clients": 10})
     assert s.lab.setup.cells == [["aggregate", "local.lr", "partition"]] and not s.chips
-    s.set(aggregate="krum", partition="dirichlet", rounds=9, privatise="gaussian")
+    s.set(aggregate="krum", partition="dirichlet", rounds=9, privatise="central_dp")
     assert s.lab.setup.cells == [["aggregate", "aggregate.f", "aggregate.select", "local.lr", "partition", "parameter"]]
     e = s.set(**{"aggregate.f": 3, "local.lr": 0.5})
     assert e == DIGITS.changed(aggregate=fl.Krum(f=3), partition=fl.Dirichlet(), **{"local.lr": 0.5})

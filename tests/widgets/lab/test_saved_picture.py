@@ -32,14 +32,14 @@ await asyncio.sleep(1)"""
 @pytest.fixture(scope="module")
 def adult(tmp_path_factory):
     e = fl.Experiment(name="first and last", partition=fl.ByGroup(clients=4), rounds=4, seed=5,
-                      attack=fl.SignFlip(liars=(1,), scale=2.0))
+                      attack=fl.SignFlip(malicious=(1,), scale=2.0))
     return fl.run(e, out=tmp_path_factory.mktemp("still") / "run", progress=False)
 
 
 @pytest.fixture(scope="module")
 def many(tmp_path_factory):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=40), rounds=3,
-                      privatise=fl.Gaussian(clip=0.5, noise_multiplier=1.0),
+                      privatise=fl.CentralDP(clip=0.5, noise_multiplier=1.0),
                       aggregate=fl.Mean(weights="uniform", denominator="expected"))
     return fl.run(e, out=tmp_path_factory.mktemp("many") / "run", progress=False)
 

@@ -70,5 +70,5 @@ def test_a_defence_that_does_not_fit_is_said_and_not_ticked(tmp_path):
     lab = Lab(START.changed(aggregate="median"), out=tmp_path, name="refused")
     lab.server_view.ticks[-1].value = True
     assert "needs individual updates" in lab._problem.value and not lab.server_view.ticks[-1].value
-    assert lab.run is None and lab.experiment.encode == fl.Update()
+    assert lab.run is None and lab.experiment.encode == fl.Uncompressed()
     lab.retire()

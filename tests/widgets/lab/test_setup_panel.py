@@ -22,7 +22,7 @@ DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 @pytest.mark.slow
 @pytest.mark.parametrize("order", [("aggregate", "privatise"), ("privatise", "aggregate")])
 def test_a_conflict_replaces_nothing_until_it_is_resolved(screen, order):
-    s, values = screen(DIGITS), {"aggregate": "median", "privatise": "gaussian"}
+    s, values = screen(DIGITS), {"aggregate": "median", "privatise": "central_dp"}
     first = s.set(**{order[0]: values[order[0]]})
     assert s.marks(order[1])[values[order[1]]].startswith("conflicts with ")
     assert s.set(**{order[1]: values[order[1]]}) == first and s.notice["kind"] == "conflict"
@@ -37,7 +37,7 @@ def test_typing_epsilon_suits_the_clients_and_keeps_the_method(screen):
     assert {*numbers_of(s.lab.experiment)} & {"local.epsilon", "privatise.epsilon"} == {"local.epsilon"}
     assert s.set(privatise="") == start
     e = s.set(clients=100, epsilon=2)
-    assert (e.privatise, e.local) == (fl.Gaussian(epsilon=2), start.local)
+    assert (e.privatise, e.local) == (fl.CentralDP(epsilon=2), start.local)
     e = s.set(privatise="", aggregate="trimmed_mean", epsilon=2)   # central DP needs the mean
     assert (e.privatise, e.local.protected_unit, e.aggregate.name) == (None, "sample", "trimmed_mean")
 
@@ -54,7 +54,7 @@ def test_dp_sgd_waits_for_a_method_that_can_train_with_it(screen):
 @pytest.mark.slow
 def test_more_clients_are_offered_after_a_conflict(screen):
     s = screen()
-    s.set(aggregate="median", privatise="gaussian")
+    s.set(aggregate="median", privatise="central_dp")
     s.press("Keep Central DP, use Mean")
     e = s.press("Use 500 clients")
     s.set(aggregate="median")
@@ -64,7 +64,7 @@ def test_more_clients_are_offered_after_a_conflict(screen):
 @pytest.mark.slow
 def test_changing_the_other_choice_resolves_a_conflict(screen):
     s = screen(DIGITS)
-    assert s.set(aggregate="krum", privatise="gaussian", epsilon=5).privatise is None
+    assert s.set(aggregate="krum", privatise="central_dp", epsilon=5).privatise is None
     assert s.set(aggregate="mean").privatise.epsilon == 5 and not s.lab.form.problem
 
 
@@ -88,7 +88,7 @@ def test_an_attack_recipe_brings_its_attack_and_a_defence_keeps_it(screen):
     assert s.set(method="krum").attack == s.set(aggregate="median").attack == fl.recipe("backdoor").attack
     s = screen(DIGITS)
     attack = s.set(attack="label_flip", malicious=30).attack
-    assert attack == fl.LabelFlip(liars=0.3) == s.set(method="trimmed-mean").attack
+    assert attack == fl.LabelFlip(malicious=0.3) == s.set(method="trimmed-mean").attack
 
 
 @pytest.mark.release
@@ -119,10 +119,10 @@ def test_the_number_of_clients_and_epsilon_survive_other_choices(screen):
     for partition in ("dirichlet", "rotated", "shards"):
         s.set(partition=partition)
         assert s.shows("clients") == len(s.roles) == 16
-    assert s.set(privatise="local_noise").privatise.epsilon == 2
+    assert s.set(privatise="local_dp").privatise.epsilon == 2
     assert s.set(privatise="private_sgd").local.epsilon == 2 and s.set(epsilon=4).local.epsilon == 4
-    assert s.set(clients=40).schedule.sampler == fl.Fixed(m=10) and s.shows("participation") == 25
-    assert s.set(participation=100).schedule == fl.Lockstep()
+    assert s.set(clients=40).schedule.sampler == fl.UniformSampler(m=10) and s.shows("participation") == 25
+    assert s.set(participation=100).schedule == fl.Synchronous()
 
 
 @pytest.mark.slow
@@ -155,7 +155,7 @@ def test_clicks_exclude_a_client_then_make_it_malicious(screen):
     assert s.click(3, "excluded") == "excluded"
     assert 3 not in s.lab.experiment.schedule.clients
     assert s.click(3, "malicious") == "malicious"
-    assert s.lab.experiment == DIGITS.changed(attack=fl.SignFlip(liars=(3,), scale=10))
+    assert s.lab.experiment == DIGITS.changed(attack=fl.SignFlip(malicious=(3,), scale=10))
     assert s.click(3, "included") == "included"
     assert s.lab.experiment == DIGITS
     s.click(8, "excluded"), s.click(9, "malicious")
@@ -165,7 +165,7 @@ def test_clicks_exclude_a_client_then_make_it_malicious(screen):
 
 @pytest.mark.slow
 def test_a_click_changes_no_other_client(screen):
-    s, draw = screen(DIGITS.changed(attack=fl.LabelFlip(liars=0.3))), random.Random(0)
+    s, draw = screen(DIGITS.changed(attack=fl.LabelFlip(malicious=0.3))), random.Random(0)
     for client in draw.choices(range(10), k=12):
         before, role = s.roles, draw.choice(["included", "excluded", "malicious"])
         s.click(client, role)

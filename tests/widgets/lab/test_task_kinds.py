@@ -14,7 +14,6 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.cli import read, tables
-from fedlab_widgets.compat.moved_recipes import bare_recipe
 from fedlab_widgets.core.user_code import user_objects
 from fedlab_widgets.runs.report.summaries import convergence_summary, disparity_summary
 from fedlab_widgets.runs.store.run_list import find
@@ -23,6 +22,7 @@ from fedlab_widgets.widgets.lab.board import COLUMNS
 from fedlab_widgets.widgets.lab.saved_picture import still
 from fedlab_widgets.widgets.runs.comparison import comparison
 from fedlab_widgets.widgets.runs.take_home import figures_of
+from tests.small_recipes import light_recipe
 
 X = torch.randn(240, 4, generator=torch.Generator().manual_seed(0))
 GROUP, CLASS, NUMBER = np.array(["a", "<b>"] * 120), (X[:, 0] > 0).long(), X[:, 0] / 2
@@ -116,8 +116,8 @@ def test_early_stopped_and_extended_runs(lab):
 
 @pytest.mark.slow
 def test_a_private_run_is_described_without_the_users_objects(tmp_path, monkeypatch):
-    e = bare_recipe("dp-fedavg").changed(task=fl.from_datasets(Lazy()), net=lambda: nn.Linear(4, 2), rounds=1,
-                                         partition=fl.IID(clients=3), schedule=fl.Lockstep())
+    e = light_recipe("dp-fedavg").changed(task=fl.from_datasets(Lazy()), net=lambda: nn.Linear(4, 2), rounds=1,
+                                         partition=fl.IID(clients=3), schedule=fl.Synchronous())
     run = fl.run(e, tmp_path / "run", progress=False)
     monkeypatch.setattr(user_objects, "_STORED", {})
     reopened = fl.open_run(run.path)

@@ -48,7 +48,7 @@ def test_curves_equal_single_runs_and_their_code_draws_them_without_training(scr
     for (name, means, deviations, _), rule in zip(drawn, (fl.Mean(), fl.Median()), strict=True):
         table = s.lab.sweeps[name].table()
         assert means == pytest.approx([*100 * table["mean"]]) and deviations == pytest.approx([*100 * table["std"]])
-        alone = DIGITS.changed(aggregate=rule, attack=fl.SignFlip(liars=0.4), seed=1)
+        alone = DIGITS.changed(aggregate=rule, attack=fl.SignFlip(malicious=0.4), seed=1)
         run = fl.run(alone, tmp_path / name, progress=False)
         assert s.lab.sweeps[name].data.accuracy.iloc[-1] == run.history.accuracy.iloc[-1]
     before, cell = logs(tmp_path), {}
@@ -56,7 +56,9 @@ def test_curves_equal_single_runs_and_their_code_draws_them_without_training(scr
     assert cell["figure"].data["mean"][:4].tolist() == [*drawn[0][1], *drawn[1][1]]
     assert logs(tmp_path) == before and len(before) == 8
     click(s.lab, "open", curve=0, value="40")
-    assert asyncio.run(s.lab.wait(60)).experiment == s.lab.experiment == DIGITS.changed(attack=fl.SignFlip(liars=0.4))
+    assert (
+        asyncio.run(s.lab.wait(60)).experiment == s.lab.experiment == DIGITS.changed(attack=fl.SignFlip(malicious=0.4))
+    )
 
 
 def test_each_value_is_what_its_control_sets(screen):
@@ -224,7 +226,7 @@ def test_a_share_must_be_whole_clients_of_each_curve(screen, refused):
     refused(lambda: axis.with_values("0; 0.2"), "0.2", "20")
     s.set(clients=51)
     axis.check_clients(51)
-    assert CurveSweep(axis, s.lab.form.settings.copy()).experiment("40").attack.liars == 0.4
+    assert CurveSweep(axis, s.lab.form.settings.copy()).experiment("40").attack.malicious == 0.4
 
 
 def test_a_huge_error_gets_a_logarithmic_axis(screen):

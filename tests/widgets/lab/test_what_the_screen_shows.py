@@ -17,7 +17,7 @@ from fedlab_widgets.widgets.state.history import MAX_RUNS
 
 pytestmark = pytest.mark.slow
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), rounds=4)
-ATTACKED = DIGITS.changed(attack=fl.SignFlip(liars=(2,), scale=10))
+ATTACKED = DIGITS.changed(attack=fl.SignFlip(malicious=(2,), scale=10))
 
 
 def ask(lab, op, name=None, value=None):
@@ -193,7 +193,8 @@ def test_the_stage_shows_each_rounds_roles_and_then_the_edited_settings(screen):
 
 @pytest.mark.release
 def test_a_snapshot_keeps_the_stage_of_a_thousand_clients(screen):
-    s = screen(fl.Experiment(partition=fl.IID(clients=1000), schedule=fl.Lockstep(sampler=fl.Fixed(m=50)), rounds=2))
+    s = screen(fl.Experiment(partition=fl.IID(clients=1000), schedule=fl.Synchronous(sampler=fl.UniformSampler(m=50)),
+                             rounds=2))
     s.start()
     snapshot = s.lab.board.snapshot
     saved = json.loads(snapshot[4:4 + int.from_bytes(snapshot[:4], "little")])

@@ -79,7 +79,9 @@ def test_excluded_clients_stay_few_and_leave_with_their_dataset():
     for clients, excluded, attackers in ((50, {3}, (7,)), (5, {3}, None)):
         choose(settings, "clients", clients)
         e = settings.experiment
-        assert {*range(clients)} - {*e.schedule.clients} == excluded and getattr(e.attack, "liars", None) == attackers
+        assert {*range(clients)} - {*e.schedule.clients} == excluded and getattr(
+            e.attack, "malicious", None
+        ) == attackers
     choose(settings, "task", "points")
     assert settings.experiment.schedule.clients is None
 
@@ -122,7 +124,7 @@ def test_a_number_is_no_side_effect_of_itself(path, value):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("method", ["dp-sgd-local", "dp-fedavg"])
-@pytest.mark.parametrize("mechanism", ["private_sgd", "gaussian"])
+@pytest.mark.parametrize("mechanism", ["private_sgd", "central_dp"])
 @pytest.mark.parametrize("epsilon", [0.5, 3])
 @pytest.mark.parametrize("is_chosen", [True, False])
 def test_a_private_method_replaces_the_users_mechanism_until_it_leaves(method, mechanism, epsilon, is_chosen):
@@ -154,7 +156,7 @@ def test_edits_of_a_mechanism_stay_under_a_private_method_or_return_after_it(met
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mechanism", ["private_sgd", "gaussian"])
+@pytest.mark.parametrize("mechanism", ["private_sgd", "central_dp"])
 def test_no_private_method_takes_the_users_epsilon_away(mechanism):
     start = chosen(DIGITS, ("privatise", mechanism), ("epsilon", 0.5))
     for name in [name for name in BOOK if is_method(name) and BOOK[name].experiment.is_private]:
@@ -181,7 +183,7 @@ def test_a_method_announces_that_it_replaces_the_users_learning_rate():
 
 @pytest.mark.slow
 def test_a_way_out_for_a_method_does_not_make_its_parts_the_users_choices():
-    settings = chosen(fl.Experiment(encode=fl.TopK()), ("privatise", "gaussian"))
+    settings = chosen(fl.Experiment(encode=fl.TopK()), ("privatise", "central_dp"))
     choose(settings, "method", "krum")
     settings.resolve(next(e for _, e in Conflicts(settings).find().ways_out if e.name == "krum"))
     assert settings.experiment.aggregate.name == "krum" and not settings.experiment.is_private
@@ -201,10 +203,10 @@ def test_a_number_that_returns_to_its_automatic_value_is_automatic_again():
     "protected, trusted, mechanism",
     [
         ("sample", "nobody", "DP-SGD"),
-        ("person", "secure_sum", "distributed DP-SGD"),
+        ("person", "secure_aggregation", "distributed DP-SGD"),
         ("sample", "server", "DP-SGD with shared noise"),
         ("client", "nobody", "local DP"),
-        ("client", "secure_sum", "distributed DP"),
+        ("client", "secure_aggregation", "distributed DP"),
         ("client", "server", "central DP"),
     ],
 )
@@ -226,13 +228,13 @@ def test_two_answers_choose_the_mechanism_in_either_order_and_leave_nothing_behi
 @pytest.mark.slow
 def test_another_trust_keeps_the_settings_of_dp_sgd_and_the_shares_follow_the_clients():
     start = DIGITS.changed(local=fl.SGD().private(epsilon=2, clip=1.5, secret_noise=True))
-    settings = chosen(start, ("trust", "secure_sum"), ("clients", 20), ("participation", 50))
+    settings = chosen(start, ("trust", "secure_aggregation"), ("clients", 20), ("participation", 50))
     local = settings.experiment.local
     assert (local.shared_by, local.epsilon, local.clip, local.secret_noise) == (10, 2, 1.5, True)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("trusted", ["server", "secure_sum"])
+@pytest.mark.parametrize("trusted", ["server", "secure_aggregation"])
 @pytest.mark.parametrize(
     "key, value",
     [("epochs", 3), ("aggregate", "median"), ("attack", "label_flip"), ("method", "fedprox"), ("method", "krum")],

@@ -67,7 +67,7 @@ def test_a_run_that_ends_before_the_state_sees_it_is_reported(tmp_path, kind):
 
     first = train_at_once(state.trainer.start, settings.experiment, settings.choices)
     if kind == "refused branch":
-        e = settings.experiment.changed(distribute=fl.KeepLayers(layers=("1.*",)))
+        e = settings.experiment.changed(distribute=fl.LocalLayers(layers=("1.*",)))
         train_at_once(state.trainer.branch, first, 1, e, settings.choices, "branch", False)
         assert state.selection is first and isinstance(state.error, fl.BadInput) and state.rewound == 1
         return

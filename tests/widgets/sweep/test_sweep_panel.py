@@ -18,7 +18,7 @@ from fedlab_widgets.widgets.sweep.sweep_panel import TICK, SweepPanel
 pytestmark = pytest.mark.slow
 BASE = fl.Experiment(name="swept", task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=2,
                      evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
-CHANGES = {"attack": {"none": None, "sign flip": fl.SignFlip(liars=(0,), scale=8)},
+CHANGES = {"attack": {"none": None, "sign flip": fl.SignFlip(malicious=(0,), scale=8)},
            "aggregate": [fl.Mean(), fl.Median()]}
 
 
@@ -235,7 +235,7 @@ def test_what_stops_the_sweep_is_said(tmp_path):
 
 
 def test_a_backdoor_brings_its_reading(tmp_path):
-    made = SweepPanel(BASE, {"attack": {"none": None, "door": fl.Backdoor(target=7, liars=(0,))},
+    made = SweepPanel(BASE, {"attack": {"none": None, "door": fl.Backdoor(target=7, malicious=(0,))},
                              "aggregate": [fl.Mean()]}, seeds=1, out=tmp_path / "door")
     made.start()
     data = made.wait(30).data
@@ -248,7 +248,7 @@ def test_a_backdoor_brings_its_reading(tmp_path):
 
 @pytest.mark.parametrize("changes, said", [
     ({"seed": [1, 2], "aggregate": [fl.Mean()]}, "seed cannot be an axis"),
-    ({"attack": {"one": fl.SignFlip(liars=(4,))}, "aggregate": [fl.Mean()]}, "one with mean: attack.malicious = 4"),
+    ({"attack": {"one": fl.SignFlip(malicious=(4,))}, "aggregate": [fl.Mean()]}, "one with mean: attack.malicious = 4"),
 ])
 def test_what_cannot_be_drawn_is_refused(tmp_path, changes, said):
     with pytest.raises(fl.BadInput, match=said):

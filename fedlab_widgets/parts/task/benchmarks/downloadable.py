@@ -19,7 +19,6 @@ from ....core.data.client_data import Data
 from ....core.errors import BadInput, DiskProblem
 from ....core.files import put_in_place, settle
 from ....core.machine import memory
-from ....core.spec.aliases import public_name
 from ....core.text import size
 from ....readers.cache_folder import cache_folder
 from ....readers.download_sources import DOWNLOADING, Progress, Unreachable
@@ -114,7 +113,7 @@ class Downloadable(NamedDataset):
         if not self.available:
             raise NotDownloaded(f"{self.title} has not been downloaded yet (about {size(self.download_bytes)} from "
                                 f"{self.host}). Press Download in the lab, call {self._call()}, or run fedlab download "
-                                f"{self.name}.")
+                                f"{self._title}.")
         try:
             self.check_memory(self.path.stat().st_size, "Close other programs")
             with np.load(self.path, allow_pickle=False) as file:
@@ -127,10 +126,11 @@ class Downloadable(NamedDataset):
     def check_memory(self, needed: int, way_out: str) -> None:
         """Raise BadInput if that many bytes are not free."""
         if needed > (free := memory()[0]):
-            raise BadInput(f"task = {self.name} needs {size(needed)} of memory, and {size(free)} are free. {way_out}.")
+            raise BadInput(f"task = {self._title} needs {size(needed)} of memory, and {size(free)} are free. "
+                           f"{way_out}.")
 
     def _call(self, arguments: str = "") -> str:
-        return f"fl.{public_name(type(self))}().download({arguments})"
+        return f"fl.{type(self).__name__}().download({arguments})"
 
     def _repr_html_(self) -> str | None:
         if self.available:

@@ -89,7 +89,7 @@ def _train_and_test(folder: str) -> tuple[str, ...]:
 
 
 @part
-class FashionMnist(ImageBenchmark):
+class FashionMNIST(ImageBenchmark):
     """Fashion-MNIST: 70,000 greyscale images of clothing in 10 classes.
 
     Images have shape [n, 1, 28, 28] and values from -1 to 1, with the official split. Raises BadInput until `download`
@@ -109,7 +109,7 @@ class FashionMnist(ImageBenchmark):
 
 
 @part
-class Cifar10(ImageBenchmark):
+class CIFAR10(ImageBenchmark):
     """CIFAR-10: 60,000 colour images in 10 classes.
 
     Images have shape [n, 3, 32, 32] and values from -1 to 1, with the official split. Raises BadInput until `download`
@@ -130,7 +130,7 @@ class Cifar10(ImageBenchmark):
 
 
 @part
-class Cifar100(ImageBenchmark):
+class CIFAR100(ImageBenchmark):
     """CIFAR-100: 60,000 colour images in 100 classes, or in 20 superclasses.
 
     Images have shape [n, 3, 32, 32] and values from -1 to 1, with the official split. Raises BadInput until `download`
@@ -156,7 +156,7 @@ class Cifar100(ImageBenchmark):
 
 
 @part
-class Femnist(ImageBenchmark):
+class FEMNIST(ImageBenchmark):
     """FEMNIST: handwritten digits and letters in 62 classes, one client per writer.
 
     Images have shape [n, 1, 28, 28] and values from -1 to 1; a fixed random tenth of each writer's images is the test

@@ -88,7 +88,7 @@ class Shakespeare(Downloadable):
 
     def remarks(self, plan: Any) -> Iterable[str]:
         if plan.experiment.net.name in ("mlp", "logistic"):
-            yield (f"net = {plan.experiment.net.name} treats token IDs as quantities and learns little from text; "
+            yield (f"net = {plan.experiment.net._title} treats token IDs as quantities and learns little from text; "
                    "choose char_lstm or char_transformer")
 
     def phrase(self) -> str:

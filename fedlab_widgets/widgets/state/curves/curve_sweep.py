@@ -20,13 +20,14 @@ from ....core.user_code.user_objects import refreshed, runs_user_code
 from ....experiments.experiment import Experiment
 from ....runs.quick_try import cut
 from ....runs.run import Run
+from ....runs.store.continuation import why_run_is_outdated
 from ....runs.store.folder_lock import new_folder
 from ....runs.store.private_folder import is_confidential, make_folder
 from ....runs.store.run_folder import DATA, INITIAL
 from ....runs.store.stale import same_settings
 from ....studies.response.curve import Curve, Point, points_of, stored_record
 from ....studies.response.plots import NO_PRIVACY
-from ....studies.sweep_grid import Grid, by_name, slug
+from ....studies.sweep_grid import Grid, by_name, slug, why_sweep_is_outdated
 from ....studies.sweep_open import open_sweep
 from ....studies.sweep_results import Sweep
 from ..settings.first_screen import outcome
@@ -154,7 +155,7 @@ class CurveSweep:
 
 
 class StoredCurve(CurveSweep):
-    """A curve of an earlier kernel whose code this one lacks. It has the points in its folder, and can get no more."""
+    """A curve of an earlier kernel whose code this one lacks, or of an earlier version. It can get no more points."""
 
     def __init__(self, axis: Axis, draft: Settings, cells: dict[str, Experiment], path: Path) -> None:
         super().__init__(axis, draft)
@@ -186,7 +187,7 @@ def _copy(run: Run, target: Path) -> None:
     def fill(draft: Path) -> None:
         shutil.copytree(run.path, draft, copy_function=_copy_or_link, dirs_exist_ok=True)
 
-    if run.status == "finished" and not run.branch_points:
+    if run.status == "finished" and not run.branch_points and not why_run_is_outdated(run):
         Run(new_folder(target, False, fill, is_confidential(run.experiment))).tell(title="", label="", colour=0)
 
 
@@ -208,9 +209,11 @@ def _folder(out: Path, stem: str, cells: Mapping[str, Experiment], taken: Collec
 
 
 def _shared_values(folder: Path, cells: Mapping[str, Experiment]) -> int:
-    """How many of these values a folder has runs of; 0 if any of those has other settings."""
+    """How many of these values a folder has runs of; 0 if any of those has other settings, or is outdated."""
     paths = {folder / slug(name) / f"seed-{cell.seed}": cell for name, cell in cells.items()}
     stored = [path for path in paths if path.exists()]
+    if why_sweep_is_outdated(folder):
+        return 0
     try:
         return len(stored) * all(same_settings(Run(path).experiment, paths[path]) for path in stored)
     except BadInput:  # it is damaged, or needs a class that is not defined

@@ -18,8 +18,8 @@ PATHS = {
     "clients": "partition.clients",
     "participation": "schedule.sampler",
     "excluded": "schedule.clients",
-    "malicious": "attack.liars",
-    "attackers": "attack.liars",
+    "malicious": "attack.malicious",
+    "attackers": "attack.malicious",
 }
 SPREAD_MENUS = ("method", "fairness", "privatise")  # their entries stand in several slots
 ROLES = ("excluded", "attackers")
@@ -92,7 +92,7 @@ class Choice:
         if self.is_edit:
             value = value_at(e, self.key) if has_path(e, self.key) else ...
             return type(value) if isinstance(value, Part) else value
-        if self.path == "attack.liars":
+        if self.path == "attack.malicious":
             return e.attack is None
         if self.key in PATHS:  # these follow the number of clients
             return None

@@ -45,8 +45,8 @@ def included(e: Experiment, clients: int) -> Tensor:
 
 def malicious(e: Experiment, clients: int) -> Tensor:
     """The mask of malicious clients, drawn from the seed as the run will draw them."""
-    if e.attack is not None and isinstance(e.attack.liars, tuple):
-        return mask(clients, e.attack.liars)
+    if e.attack is not None and isinstance(e.attack.malicious, tuple):
+        return mask(clients, e.attack.malicious)
     eligible = e.participation(clients).eligible
     eligible = eligible if isinstance(eligible, range) else [i for i in eligible if i < clients]
     return mask(clients, liars(e.active_attack, clients, e.seed, eligible).tolist())
@@ -122,13 +122,13 @@ def corruption(e: Experiment, attackers: tuple[int, ...]) -> dict[str, Any] | No
     if not (existing := ids(mask(client_count(e) or 0, attackers))):
         return None
     attack = e.attack or DEFAULT_ATTACK
-    cleared = {"malicious_count": None} if attack.liars is None else {}
-    return {"attack": attack.model_copy(update={"liars": existing, **cleared})}
+    cleared = {"malicious_count": None} if attack.malicious is None else {}
+    return {"attack": attack.model_copy(update={"malicious": existing, **cleared})}
 
 
 def departed(e: Experiment) -> dict[str, Any]:
     """The changes that drop the IDs of clients that no longer exist from lists that were given as such."""
-    chosen, attackers = getattr(e.schedule, "clients", None) or (), getattr(e.attack, "liars", ())
+    chosen, attackers = getattr(e.schedule, "clients", None) or (), getattr(e.attack, "malicious", ())
     attackers = attackers if isinstance(attackers, tuple) else ()
     if not (chosen or attackers) or not (clients := client_count(e)):
         return {}
@@ -138,5 +138,5 @@ def departed(e: Experiment) -> dict[str, Any]:
         changes["schedule.clients"] = left if 0 < len(left) < clients else None
     if max(attackers, default=0) >= clients:
         left = tuple(i for i in attackers if i < clients)
-        changes |= {"attack.liars": left} if left else {"attack": None}
+        changes |= {"attack.malicious": left} if left else {"attack": None}
     return changes

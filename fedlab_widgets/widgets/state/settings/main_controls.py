@@ -17,7 +17,7 @@ from ....experiments.paths import value_at, within
 from ....experiments.remedies import remedies
 from ....parts.partition.base import Partition
 from ....parts.schedule.base import Sampler
-from ....parts.schedule.samplers import Fixed, Full, InTurn
+from ....parts.schedule.samplers import AllClients, RoundRobin, UniformSampler
 from ...kit import field_texts
 from ...kit.field_texts import page
 from ...kit.field_types import Scale, members, scale_of
@@ -42,7 +42,7 @@ PART_MENUS = ("aggregate", "fairness", "encode", "privatise", "attack")   # thos
 # What varying a control varies. Other data would score other samples, and other mechanisms protect other units.
 AXES = {key: key for key in CONTROLS if key not in ("task", "device", *ANSWERS)} | {"privatise": "epsilon"}
 # Privacy mechanisms that are parts of other slots, by their names in the Privacy menu.
-PRIVATE_ELSEWHERE = {"private_sgd": "local", "secure_sum": "encode"}
+PRIVATE_ELSEWHERE = {"private_sgd": "local", "secure_aggregation": "encode"}
 RATIO_STOPS = (0.01, 0.02, 0.03, 0.05, 0.1, 0.2, 0.3, 0.5, 1.0, 2.0, 3.0, 5.0, 10.0, 20.0, 50.0, 100.0)
 USUAL_NUMBERS: dict[str, tuple[float, ...]] = {
     "clients": (2, 5, 10, 20, 50, 100), "epsilon": (0.1, 0.3, 1, 3, 10, math.inf),
@@ -90,15 +90,15 @@ def controls(e: Experiment, clients: int | None) -> dict[str, Control]:
         **_privacy(e, private_at, private), "epsilon": _epsilon(private_at, private),
         "attack": _menu("attack", e.attack), "epochs": _epochs(_optimiser(e)),
         "encode": _compression(e.encode),
-        "malicious": Control("number", _percent(share), "attack.liars", unit="%")} | _built_in_privacy(e, private)
+        "malicious": Control("number", _percent(share), "attack.malicious", unit="%")} | _built_in_privacy(e, private)
 
 
 def _malicious_share(e: Experiment, clients: int | None) -> float | None:
     if e.attack is None:
         return 0.0
-    if isinstance(e.attack.liars, float):
-        return e.attack.liars
-    count = e.attack.malicious_count if e.attack.liars is None else len(e.attack.liars)
+    if isinstance(e.attack.malicious, float):
+        return e.attack.malicious
+    count = e.attack.malicious_count if e.attack.malicious is None else len(e.attack.malicious)
     return count / clients if clients else None
 
 
@@ -177,12 +177,12 @@ def _participation(e: Experiment, clients: int | None) -> Control:
     if sampler and eligible:
         sampler = sampler._among(eligible)
     share = None
-    if isinstance(sampler, Full):
+    if isinstance(sampler, AllClients):
         share = 1.0
     elif sampler and sampler._share_field:
         share = getattr(sampler, sampler._share_field)
-    elif isinstance(sampler, (Fixed, InTurn)) and eligible:
-        share = min(1.0, (sampler.m if isinstance(sampler, Fixed) else sampler.size) / eligible)
+    elif isinstance(sampler, (UniformSampler, RoundRobin)) and eligible:
+        share = min(1.0, (sampler.m if isinstance(sampler, UniformSampler) else sampler.size) / eligible)
     if share is None:
         return Control("number", None, text="–")
     return Control("number", _percent(share), "schedule.sampler", unit="%")
@@ -215,7 +215,7 @@ def _stops(scale: Scale, whole: bool) -> tuple[float, ...]:
 
 def _epsilon(at: str, private: Part | None) -> Control:
     """The target epsilon. Without a mechanism that has one, typing a value switches differential privacy on."""
-    if private is None or private.name == "secure_sum":
+    if private is None or private.name == "secure_aggregation":
         return Control("number", None, "privatise.epsilon", text="∞")
     noise = getattr(private, "noise_multiplier", None)
     path = f"{at}.epsilon" if "epsilon" in type(private).model_fields else ""
@@ -240,7 +240,7 @@ def _built_in_privacy(e: Experiment, shown: Part | None) -> dict[str, Control]:
 def control_at(e: Experiment, path: str) -> str:
     """The key of the control that a setting belongs to. The method stands for those without one of their own."""
     private_at, private = privacy_part(e)
-    places = {clients_path(e.partition): "clients", "attack.liars": "malicious", "local.epochs": "epochs",
+    places = {clients_path(e.partition): "clients", "attack.malicious": "malicious", "local.epochs": "epochs",
               **dict.fromkeys(remedies(e), "fairness"), private_at if private else "privatise": "privatise",
               "schedule.sampler": "participation", "attack.malicious_count": "malicious"}
     slot = path.partition(".")[0]

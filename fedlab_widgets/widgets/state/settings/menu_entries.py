@@ -18,11 +18,11 @@ from ....experiments.labels import (
     part_paper,
 )
 from ....experiments.paths import slot_path
-from ....parts.encode.secure_sum import SecureSum
+from ....parts.encode.secure_sum import SecureAggregation
 from ...kit import field_texts
 from ...kit.field_types import members
 from .main_controls import CONTROLS, FILE, OFFER, PART_MENUS, PRIVATE_ELSEWHERE, Control, Entry
-from .menu_groups import grouped, tag_of
+from .menu_groups import grouped
 from .privacy_questions import ANSWERS, DP_SGD, DP_SGD_LABELS
 from .quick_starts import STARTS
 from .trial import USUAL
@@ -67,7 +67,7 @@ def _menu(key: str, supplied: Supplied) -> list[Entry]:
         case "privatise":
             group = translate("Sample-level privacy")
             dp_sgd = [(name, translate(label), group) for name, label in DP_SGD_LABELS.items()]
-            masks = ("secure_sum", field_texts.title(SecureSum), translate("Other mechanisms"))
+            masks = ("secure_aggregation", field_texts.title(SecureAggregation), translate("Other mechanisms"))
             return [none, *dp_sgd, *_entries(supplied, key), masks]
         case "protect" | "trust":
             return [(answer, translate(label), "") for answer, label in ANSWERS[key].items()]
@@ -99,7 +99,7 @@ def choices(
     names, groups = grouped(
         base.menu_groups,
         sorted(labels, key=lambda key: labels[key].lower()),
-        lambda key: tag_of(shelf[key]) if key in shelf else "",
+        lambda key: shelf[key].tag if key in shelf else "",
         lambda tag: part_group_label(base.slot, tag),
     )
     return [(labels[key], key) for key in names], groups

@@ -8,19 +8,10 @@ from ....core.language import translate_label
 from ....core.spec.part import Part
 from ....experiments.labels import capitalised
 
-# Attacks are grouped by what the attacker must know.
-ACCESS = {"own data": "wrong data", "own row": "wrong updates", "all honest rows": "seeing all honest updates",
-          "the aggregate": "seeing the result"}
-
-
-def tag_of(cls: type[Part]) -> str:
-    """The group of a part in its slot's menu; "" for none."""
-    return cls.tag or ACCESS.get(getattr(cls, "access", ""), "")
-
 
 def when(cls: type[Part]) -> str:
     """"Use it …" of a part's group; "" in a slot without groups, where the part's description says it."""
-    line = cls.menu_groups.get(tag_of(cls))
+    line = cls.menu_groups.get(cls.tag)
     return f"Use it {line}." if line else ""
 
 
@@ -28,8 +19,8 @@ def grouped(groups: Iterable[str], names: Iterable[str], tag: Callable[[str], st
             heading: Callable[[str], str] = capitalised) -> tuple[list[str], dict[str, str]]:
     """(names with those of a group together, what the group of each is called); without tags as they were.
 
-    >>> grouped(["first", "then"], ["gaussian", "local_noise", "mine"], {"local_noise": "first", "mine": "then"}.get)[0]
-    ['local_noise', 'mine', 'gaussian']
+    >>> grouped(["first", "then"], ["central_dp", "local_dp", "mine"], {"local_dp": "first", "mine": "then"}.get)[0]
+    ['local_dp', 'mine', 'central_dp']
     """
     order, tags = [*groups], {name: tag(name) or "" for name in names}
     if not any(tags.values()):

@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 
 from ....core.language import translate_label
-from ....core.spec.aliases import public_name
-from ....core.spec.part import catalogue, find_part, parts_named, slot_names
+from ....core.spec.part import catalogue, find_part, parts_named, slot_names, snake_case
 from ....experiments.experiment import Experiment
 from ....experiments.labels import path_label
 from ....experiments.paths import has_path
@@ -19,7 +18,7 @@ _WORDS = re.compile(
     | (?<![\w./\\'"“=-])(?:
         (?P<path>{_PATH})\ =\ (?P<value>[A-Za-z]\w*(?![\w(]))?
         | (?P<bare>{_PATH}\.\w+|privatise|encode)(?![\w(=/-])
-        | (?P<name>[a-z]+(?:_[a-z]+)+)(?![\w(=/-]|\.\w))
+        | (?P<name>[a-z]+(?:_[a-z]+)+|[A-Z][a-z]+[A-Z]\w*)(?![\w(=/-]|\.\w))
     | (?<!\w)'[^']*'|"[^"]*"|“[^”]*”""", re.VERBOSE)   # the last line passes over users' names, which are quoted
 
 
@@ -34,8 +33,8 @@ def in_menu_words(text: str, e: Experiment) -> str:
         The message. Quoted text, file names and calls stay as they are.
 
     Example:
-        >>> in_menu_words("privatise = gaussian needs a mean; set aggregate to 'mean', or lower local.lr", Experiment())
-        'Central DP needs a mean; set Aggregator to Mean, or lower Learning rate'
+        >>> in_menu_words("privatise = CentralDP needs it; set aggregate to 'mean', or lower local.lr", Experiment())
+        'Central DP needs it; set Aggregator to Mean, or lower Learning rate'
     """
     def reworded(found: re.Match[str]) -> str:
         if found["place"] and (label := _label(e, found["place"])):
@@ -43,7 +42,7 @@ def in_menu_words(text: str, e: Experiment) -> str:
             return f"{found['verb']}{label}{found['to']}{_title(found['place'], key) or repr(key) if key else ''}"
         if found["path"] and (label := _label(e, found["path"])):
             return _title(found["path"], found["value"] or "") or f"{label} = {found['value'] or ''}"
-        if found["name"] and len(parts := parts_named(found["name"])) == 1:
+        if found["name"] and len(parts := parts_named(snake_case(found["name"]))) == 1:
             return field_texts.title(parts[0])
         return (found["bare"] and _label(e, found["bare"])) or found[0]
 
@@ -65,6 +64,6 @@ def _title(path: str, name: str) -> str:
     slot = next(step for step in reversed(path.split(".")) if not step.isdigit())
     if not name or slot not in slot_names():
         return ""
-    named = (cls for cls in catalogue(slot).values() if name in (cls.__name__, public_name(cls)))
+    named = (cls for cls in catalogue(slot).values() if cls.__name__ == name)
     cls = find_part(slot, name) or next(named, None)
     return field_texts.title(cls) if cls else ""

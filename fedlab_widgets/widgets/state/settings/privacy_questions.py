@@ -7,11 +7,11 @@ from ....experiments.experiment import Experiment
 # The answers of each menu, with their labels.
 ANSWERS = {
     "protect": {"": "Nothing", "sample": "A sample", "person": "A person", "client": "A client"},
-    "trust": {"server": "The server", "secure_sum": "A secure sum", "nobody": "Nobody"},
+    "trust": {"server": "The server", "secure_aggregation": "A secure sum", "nobody": "Nobody"},
 }
 # The entries of the Privacy menu, by who is trusted. Those of DP-SGD protect a sample or a person.
-DP_SGD = {"nobody": "private_sgd", "secure_sum": "distributed_sgd", "server": "shared_sgd"}
-CLIENT_LEVEL = {"nobody": "local_noise", "secure_sum": "discrete_gaussian", "server": "gaussian"}
+DP_SGD = {"nobody": "private_sgd", "secure_aggregation": "distributed_sgd", "server": "shared_sgd"}
+CLIENT_LEVEL = {"nobody": "local_dp", "secure_aggregation": "distributed_dp", "server": "central_dp"}
 DP_SGD_LABELS = {
     "private_sgd": "DP-SGD",
     "distributed_sgd": "Distributed DP-SGD",
@@ -26,14 +26,14 @@ def answers_of(e: Experiment) -> tuple[str, str] | None:
             return None
         if e.privatise.noise_added_by == "server":
             return "client", "server"
-        return "client", "secure_sum" if e.privatise.central else "nobody"
+        return "client", "secure_aggregation" if e.privatise.central else "nobody"
     optimiser = e.local.optimiser_in_force
     if optimiser.name != DP_SGD["nobody"]:
         return None if e.local.protected_unit else ("", "")
     unit = "person" if optimiser.protects_persons else "sample"
     if (dict(optimiser)["shared_by"] or 1) == 1 and "local.shared_by" not in e.automatic:
         return unit, "nobody"
-    return unit, "secure_sum" if e.encode.sums else "server"
+    return unit, "secure_aggregation" if e.encode.sums else "server"
 
 
 def entry_for(protected: str, trusted: str) -> str:

@@ -13,10 +13,10 @@ from ....parts.net.mlp import MLP
 from ....parts.partition.by_feature import ByFeature
 from ....parts.partition.dirichlet import Dirichlet
 from ....parts.partition.iid import IID
-from ....parts.privatise.gaussian import Gaussian
+from ....parts.privatise.gaussian import CentralDP
 from ....parts.probe.gradient_inversion import GradientInversion
-from ....parts.schedule.lockstep import Lockstep
-from ....parts.schedule.samplers import Poisson
+from ....parts.schedule.lockstep import Synchronous
+from ....parts.schedule.samplers import PoissonSampler
 from ....parts.task.benchmarks.points import Points
 from ....parts.task.benchmarks.shipped import Digits
 
@@ -70,12 +70,12 @@ STARTS = (
                "One of ten clients sends its update reversed and ten times as large. Does the median help as "
                "aggregator?", "no attack",
                Experiment(name="a-liar-among-us", task=Digits(), partition=IID(clients=10),
-                          attack=SignFlip(liars=0.1, scale=10.0))),
+                          attack=SignFlip(malicious=0.1, scale=10.0))),
     QuickStart("What does privacy cost?",
                "Fifty clients train with client-level differential privacy at ε = 3. Try a larger ε.", "no privacy",
                Experiment(name="privacy-costs", task=Digits(), partition=IID(clients=50),
-                          schedule=Lockstep(sampler=Poisson(q=0.5)), local=SGD(epochs=2, batch=16),
-                          privatise=Gaussian(clip=0.5, epsilon=3.0),
+                          schedule=Synchronous(sampler=PoissonSampler(q=0.5)), local=SGD(epochs=2, batch=16),
+                          privatise=CentralDP(clip=0.5, epsilon=3.0),
                           aggregate=Mean(weights="uniform", denominator="expected"))),
     QuickStart("What does the server see?",
                "No client sends images, yet the server reconstructs them from the updates. Tick a defence.", "fedavg",

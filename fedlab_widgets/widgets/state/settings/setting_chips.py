@@ -30,7 +30,7 @@ from .trial import USUAL
 
 WIDTH = 48   # characters; the fields of a part that needs more get chips of their own
 # Fields without which a part's name says too little, and whether the name is still needed beside them.
-ALWAYS_STATED = {"attack.liars": True, "attack.malicious_count": True, "sampler.q": True, "sampler.m": False,
+ALWAYS_STATED = {"attack.malicious": True, "attack.malicious_count": True, "sampler.q": True, "sampler.m": False,
                  "sampler.fraction": False}
 
 
@@ -102,7 +102,8 @@ class _Comparison:
         if not built_in_name(e.local):   # the Method menu shows the user's class instead of the name
             default = USUAL
             self.menus.add("local")
-        if e.privatise is None and "secure_sum" in (answers_of(e) or ()):   # the name of the mechanism implies it
+        if e.privatise is None and "secure_aggregation" in (answers_of(e)
+                                                            or ()):   # the name of the mechanism implies it
             self.menus.add("encode")
         if e.privatise is not None and e.privatise.central:
             default = default.model_copy(update={"aggregate": USUAL.aggregate.model_copy(update=BOUNDED_MEAN)})

@@ -56,12 +56,12 @@ def privacy_choice(
     epsilon = _parsed(key, value)
     if not 0 < epsilon < math.inf:
         raise BadInput(translate("ε must be a positive number, not {value}.", value=f"{epsilon:g}"))
-    if waiting or entry not in ("", "secure_sum"):
+    if waiting or entry not in ("", "secure_aggregation"):
         return Choice("privatise", (entry, epsilon))
     # Typing ε turns on DP-SGD for few clients and else central DP, unless only the other runs.
-    entries = ("private_sgd",) if are_few(client_count(e)) else ("gaussian", "private_sgd")
+    entries = ("private_sgd",) if are_few(client_count(e)) else ("central_dp", "private_sgd")
     choices = (Choice("privatise", (entry, epsilon)) for entry in entries)
-    return next(filter(runs, choices), Choice("privatise", ("gaussian", epsilon)))
+    return next(filter(runs, choices), Choice("privatise", ("central_dp", epsilon)))
 
 
 def answer_choice(e: Experiment, key: str, answer: Any) -> Choice:
@@ -71,7 +71,7 @@ def answer_choice(e: Experiment, key: str, answer: Any) -> Choice:
     protected, trusted = answers_of(e) or ("", "")
     if key == "protect":
         protected = answer
-        trusted = trusted or ("secure_sum" if e.encode.sums else "")
+        trusted = trusted or ("secure_aggregation" if e.encode.sums else "")
     else:
         protected, trusted = protected or ("sample" if are_few(client_count(e)) else "client"), answer
     return Choice("privatise", (entry_for(protected, trusted), target_epsilon(e)))

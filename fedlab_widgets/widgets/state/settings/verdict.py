@@ -67,7 +67,7 @@ def verdict_of(e: Experiment) -> Verdict:
     only to confirm a problem that may.
     """
     if base := lacks_pretraining(e):
-        return Verdict((Problem(f"net = {e.net.name} would freeze {base.name}, which is not pretrained",
+        return Verdict((Problem(f"net = {e.net._title} would freeze {base._title}, which is not pretrained",
                                 "set net.of to a pretrained model", "net.of"),))
     low, high = ORDINARY_EPSILON
     local = e.privatise if e.privatise and not e.privatise.central else None   # its calibration is quick

@@ -1,0 +1,159 @@
+"""The experiment of each combination of a sweep, and what must be said about it before anything trains."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Any
+
+from ..core.errors import BadInput
+from ..core.spec.problem import problems_of
+from ..core.text import listed
+from ..core.user_code.user_objects import refreshed
+from ..engine.execution.executors import Executor
+from ..experiments.automatic import automatic_changes
+from ..experiments.changes import OPTIMISER
+from ..experiments.experiment import Experiment
+from ..experiments.labels import path_label
+from ..experiments.methods.algorithm import as_method
+from ..experiments.methods.removal import removed_slots
+from ..runs.preparation import ready
+from ..runs.quick_try import cut
+from ..runs.report.primary_metric import PrimaryMetric
+from .sweep_marks import marks_of, shared_setting, unused_parts
+from .sweep_methods import METHOD, changed, lacking, varied_parts
+from .sweep_table import Names
+from .sweep_titles import is_title
+
+
+class Rows:
+    """The combinations of a sweep's axes. Raises BadInput, which names the combination, if one is invalid.
+
+    Args:
+        setting: What they share.
+        axes: The values of each axis, by name.
+        tuned: The paths that tuning will set.
+        executor: Where they will train, like `device`.
+
+    Attributes:
+        cells: The experiment of each combination.
+        marks: How each departs from the setting.
+        notes: Sentences for the caption, on axes that some methods lack.
+    """
+
+    def __init__(
+        self,
+        setting: Experiment,
+        axes: Mapping[str, Mapping[str, Any]],
+        tuned: Collection[str],
+        executor: Executor | None,
+        device: str | None,
+    ) -> None:
+        self.setting, self._axes, self._tuned = setting, axes, tuned
+        self._executor, self._device = executor, device
+        self._methods = axes.get(METHOD, {})
+        self._common = varied_parts(setting, axes, self._methods.values()) if self._methods else {}
+        self.cells: dict[Names, Experiment] = {}
+        self.marks: dict[Names, tuple[str, ...]] = {}
+        for names in itertools.product(*axes.values()):
+            changes = self._common | {path: axes[path][name] for path, name in zip(axes, names, strict=True)}
+            with blaming(names):
+                self.cells[names] = self._cell(changes)
+                self.marks[names] = self._marks(changes, self.cells[names])
+        self.notes = tuple(self._notes())
+
+    @property
+    def own(self) -> frozenset[Names]:
+        """The combinations whose method is no recipe's name, so that its fields may be edited between calls."""
+        if not self._methods:
+            return frozenset()
+        return frozenset(names for names in self.cells if not isinstance(self._methods[self._title(names)], str))
+
+    @property
+    def shared(self) -> str:
+        """In words, the setting on which the methods are compared; "" without a method axis."""
+        if not self._methods:
+            return ""
+        adjusted = [path for cell in self.cells.values() for path in automatic_changes(self.setting, cell)]
+        return shared_setting(self.setting, [*self._axes, *self._tuned, *adjusted])
+
+    def primary_metric(self) -> PrimaryMetric:
+        """The metric that heads the table. This tries each experiment on its data, and so runs the user's code."""
+        metrics = []
+        for names, cell in self.cells.items():
+            with blaming(names):
+                data = ready(cell, self._executor, self._device)[0].world.data
+                metrics.append(PrimaryMetric.of_task(cell.net.own_task or cell.task, data))
+        if len({each.positives for each in metrics}) > 1:  # no one class can head the table
+            metrics = [replace(each, positives=()) for each in metrics]
+        labels = sorted({each.label for each in metrics})
+        is_ranked = self._tuned or (self._methods and "task" not in self._axes)
+        if len(labels) > 1 and is_ranked:
+            raise BadInput(
+                f"the runs have different primary metrics ({listed(labels)}), so they cannot be ranked or tuned "
+                "together; use one sweep for each"
+            )
+        return metrics[0]
+
+    def warnings(self) -> list[str]:
+        """Where the rows are not what their names say."""
+        stays = "stays in the rows of the method axis, so they are not the published methods alone"
+        texts = [f"{slot} {stays}" for slot in self._common]
+        for names, marks in self.marks.items():
+            texts += [f"{self._title(names)} {mark}, so its row is marked" for mark in marks]
+        if self._methods:
+            texts += unused_parts(self.setting, self.cells.values(), self._axes)
+        return [*dict.fromkeys(texts)]
+
+    def _title(self, names: Names) -> str:
+        """The name of a combination's method or, without that axis, all its names."""
+        return names[[*self._axes].index(METHOD)] if self._methods else " with ".join(names)
+
+    def _cell(self, changes: Mapping[str, Any]) -> Experiment:
+        """An `fl.Method` that cannot train with the setting's optimiser loses it."""
+        methods = self._methods.values()
+        try:
+            cell = up_to_date(cut(changed(self.setting, changes, others=methods)))
+            if methods and cell.local.holds_setting and cell.is_private:  # only a trial shows what its code reads
+                ready(cell, self._executor, self._device)
+            return cell
+        except BadInput as error:
+            if not methods or all(f"local.{OPTIMISER}" not in problem.paths for problem in problems_of(error)):
+                raise
+            return up_to_date(cut(changed(self.setting, changes, hold=False, others=methods)))
+
+    def _marks(self, changes: Mapping[str, Any], cell: Experiment) -> tuple[str, ...]:
+        """Lost privacy is refused, unless the row asks for it."""
+        if not self._methods:
+            is_removed = removed_slots(self.setting, changes, cell)
+            return (f"runs without {as_method(self.setting.method).label}",) if is_removed else ()
+        marks = marks_of(self.setting, changes, cell, self._tuned)
+        lost = [mark for mark in marks if mark.lost_privacy]
+        if lost and not isinstance(changes[METHOD], (Experiment, Mapping)):
+            raise BadInput(
+                f"the method {lost[0].text}, which the setting has. Remove the row, or give it as an experiment "
+                "without that protection, as in setting.changed(method=..., local=fl.SGD()); it is then marked"
+            )
+        return tuple(mark.text for mark in marks)
+
+    def _notes(self) -> Iterator[str]:
+        for path in self._axes if self._methods else ():
+            if path != METHOD and not is_title(path) and (without := lacking(self.cells, path, self.setting)):
+                methods = listed([*dict.fromkeys(map(self._title, without))])
+                yield f"{path_label(self.setting, path)} does not apply to {methods}."
+
+
+@contextmanager
+def blaming(names: Names) -> Iterator[None]:
+    """Name a combination in any BadInput."""
+    try:
+        yield
+    except BadInput as error:
+        raise BadInput(f"{' with '.join(names)}: {error}") from None
+
+
+def up_to_date(experiment: Experiment) -> Experiment:
+    """The experiment with the user's code as it is now."""
+    return refreshed(experiment.changed())  # `changed` takes up redefined classes
