@@ -28,7 +28,8 @@ from ..parts.local import SGD
 from ..parts.net import Logistic
 from ..parts.partition import IID
 from ..parts.schedule import Synchronous
-from ..parts.task import Arrays, from_arrays
+from ..parts.task.array_reader import from_arrays
+from ..parts.task.arrays import Arrays
 from ..parts.task.base import Task
 
 ROWS, CLIENTS, ROUNDS, WARM = 220, 10, 4, 2

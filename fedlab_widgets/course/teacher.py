@@ -99,11 +99,6 @@ def lessons(source: Path) -> list[Path]:
     return [*found.values()]
 
 
-def questions_of(note: dict) -> Iterator[str]:
-    """The names of the questions that a notebook asks."""
-    return (question.name for question in Lesson(note).questions)
-
-
 def asked_in(code: str) -> list[Question]:
     """The questions that the code of a cell asks."""
     return Lesson({"cells": []}).asked_in(code)

@@ -67,11 +67,6 @@ def gradients(p):
     return found
 
 
-def projected(gradient):
-    """A gradient [B, 2, Yhat, S] less the mean of each table: the direction of steepest rise along the simplex."""
-    return gradient - gradient.mean((1, 2, 3), keepdims=True)
-
-
 def steer(tables, unique=0.0, redundant=0.0, masked=0.0):
     """What the server sends back, so that training lowers unique, redundant and masked disparity by these knobs.
 

@@ -20,8 +20,17 @@ from ..core.language import speaking
 from ..core.text import listed
 from .criteria import CRITERIA, RATES, comparable, subset
 from .explanation import explain
-from .group_gaps import FEW, Gap, Rate, criterion_gaps, gap, group_rates, ranked_gaps, simultaneous_gap, too_small
-from .group_gaps import wilson as wilson
+from .group_gaps import (
+    FEW,
+    Gap,
+    Rate,
+    criterion_gaps,
+    gap,
+    group_rates,
+    ranked_gaps,
+    simultaneous_gap,
+    too_small,
+)
 from .names import answer, capital, many, people, short, spoken
 from .pid import Disparity
 from .predictions import ATOMS, Predictions

@@ -5,11 +5,6 @@ from __future__ import annotations
 INK, SOFT, GRID, CARD = "#1f1f1f", "#575757", "#e4e4e4", "#ffffff"
 BLUE, SKY, ORANGE, GREEN, VERMILLION, PURPLE, YELLOW = (
     "#0072b2", "#56b4e9", "#e69f00", "#009e73", "#d55e00", "#cc79a7", "#c9b800")
-# Notebooks import these two for their own plotly figures of the decomposition.
-TINT = {"redundant": ORANGE, "unique": BLUE, "masked": PURPLE}
-FILL = {"redundant": {"shape": "/", "fgcolor": ORANGE, "bgcolor": "#fbe9c6", "size": 7, "solidity": 0.3},
-        "unique": {"shape": "", "bgcolor": "#408fc5"},
-        "masked": {"shape": ".", "fgcolor": PURPLE, "bgcolor": "#f4e2eb", "size": 6, "solidity": 0.4}}
 PATTERNS = ("", "/", ".", "x", "-", "\\", "|", "+")
 
 ATOMS = ("redundant", "unique", "masked")

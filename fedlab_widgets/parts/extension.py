@@ -1,4 +1,4 @@
-"""The types and functions that a part needs, under the names that `fl.` exports."""
+"""Functions that give a user's part its clients' batches, and call their models."""
 
 from __future__ import annotations
 
@@ -11,40 +11,15 @@ import torch
 from torch import Tensor, nn
 
 from ..core.activity import track
-from ..core.client_table import ClientTable
 from ..core.data.model_io import arguments
-from ..core.layout import Coordinates
-from ..core.messages import Message, Protection, RunInfo
-from ..core.round_state import RoundContext
-from ..core.spec.part import slot
-from ..core.stages import ModelState, Point, Stage, StageOrder, Upload
 from ..core.types import (
-    AggregationResult,
-    Block,
-    Cohort,
-    PartState,
-    Payload,
-    RunState,
-    ServerReply,
     Stop,
     Tamper,
-    TrainResult,
-    UpdateLayout,
-    View,
     never,
 )
-from ..core.user_code.user_objects import implements
 from ..core.world import World
-from .correct.base import LocalStep
 from .correct.contrastive import features
-from .fairness.statistic import Statistic
 from .local.client_batches import ClientBatches
-from .schedule.participation import Participation
-
-__all__ = ["AggregationResult", "Block", "ClientTable", "Cohort", "Coordinates", "LocalStep", "Message", "ModelState",
-           "PartState", "Participation", "Payload", "Point", "Protection", "RoundContext", "RunInfo", "RunState",
-           "ServerReply", "Stage", "StageOrder", "Statistic", "TrainResult", "UpdateLayout", "Upload", "View", "World",
-           "call_model", "client_batches", "hidden_features", "implements", "slot", "training_batches"]
 
 
 def client_batches(world: World, client: int, size: int = 256) -> Iterator[tuple[Any, Tensor]]:

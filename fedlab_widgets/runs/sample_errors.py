@@ -16,7 +16,6 @@ from ..core.data.targets import class_scores, evaluation_batch
 from ..core.data.thresholds import with_thresholds
 from ..core.errors import BadInput
 from ..core.threads import one_thread
-from ..core.types import RunState
 from ..core.user_code.cpu_only import cpu_only
 from ..core.world import World
 from ..disparity.slices import NOT_PRIVATE, SampleErrors, Slices, discover
@@ -64,7 +63,7 @@ def sample_errors(run: StoredRun, on: str | None,
     if world.pooled_panel is not None:
         with one_thread(), on_cpu, torch.no_grad():
             personal, shared_model = False, plan.predictors(state, plan.panel)
-    rows, clients = _validation_samples(plan, state, personal)
+    rows, clients = _validation_samples(plan, personal)
     on = on or ("validation" if len(rows) else "test")
     if on == "test":
         if personal:
@@ -96,7 +95,7 @@ def sample_errors(run: StoredRun, on: str | None,
     return SampleErrors(frame, found, METRICS.get(data.kind, "mean loss"), f"{on} samples", optional, NOT_PRIVATE)
 
 
-def _validation_samples(plan: Plan, state: RunState, personal: bool) -> tuple[Tensor, Tensor]:
+def _validation_samples(plan: Plan, personal: bool) -> tuple[Tensor, Tensor]:
     """Rows of the shards, and the client of each. Clients that share their samples are counted once."""
     shards = plan.world.shards.before_pooling
     ids = plan.panel[plan.scored_clients] if personal else torch.arange(shards.clients)

@@ -8,7 +8,8 @@ import numpy as np
 
 from ..core.errors import BadInput
 from ..core.threads import one_thread
-from ..disparity.reading import Rate, wilson
+from ..disparity.group_gaps import wilson
+from ..disparity.reading import Rate
 from ..engine.build_world import cpu_world
 from ..parts.attack.backdoor import Backdoor
 from ..runs.requirements import require_classes, require_features

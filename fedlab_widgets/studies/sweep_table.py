@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, NamedTuple
 from ..core.errors import BadInput
 from ..core.text import listed
 from ..drawing.latex import booktabs, latex
-from ..drawing.spreadsheet import csv_text
 from ..runs.report.run_metrics import DISPARITIES, Metric
 from .sweep_automatic import Values, setting_label
 
@@ -194,16 +193,6 @@ class SweepTable:
             yield "Cells with a failed run are not ranked."
         if constant := [" with ".join(names) for names in sorted(self.winners) if self.verdicts.is_constant(names)]:
             yield f"Bold, but not clearly better than a constant prediction: {listed(constant)}."
-
-    def best(self, column: Names) -> set[Names]:
-        """The rows that are bold in a column."""
-        return {row for row in self.rows if (*row, *column) in self.winners}
-
-    def csv(self) -> str:
-        return csv_text(as_frame([self]))
-
-    def latex(self) -> str:
-        return as_latex([self])
 
 
 def caption(tables: Sequence[SweepTable]) -> str:

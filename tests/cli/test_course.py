@@ -11,7 +11,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.cli import _status
 from fedlab_widgets.course.folder import FIRST, course_folder, course_source, notebooks
-from fedlab_widgets.course.teacher import lessons, questions_of, teacher_folder
+from fedlab_widgets.course.teacher import lessons, teacher_folder
+from tests.cli.lesson_questions import questions_of
 
 
 @pytest.fixture(autouse=True)

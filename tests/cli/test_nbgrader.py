@@ -10,7 +10,8 @@ import sys
 import pytest
 
 from fedlab_widgets.course.questions import find
-from fedlab_widgets.course.teacher import questions_of, teacher_folder
+from fedlab_widgets.course.teacher import teacher_folder
+from tests.cli.lesson_questions import questions_of
 
 LESSON = "02_federated_averaging"
 

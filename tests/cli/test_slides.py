@@ -10,7 +10,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.course.folder import course_source
 from fedlab_widgets.course.slides import deck, page
 from fedlab_widgets.course.slides.typeset import html
-from fedlab_widgets.course.teacher import asked_in, lessons, questions_of, write_slides
+from fedlab_widgets.course.teacher import asked_in, lessons, write_slides
+from tests.cli.lesson_questions import questions_of
 
 FIGURE = {"data": [{"type": "scatter", "y": [1, 3]}], "layout": {}}
 DRAWINGS = "fedlab_widgets.course.slides.figures.drawings"

@@ -46,7 +46,6 @@ CASES = {
     "by class": "assert fl.Krum is fl.aggregate.krum.Krum",
     "by file": "assert fl.aggregate.krum.Krum.name == 'krum'",
     "by name": "assert fl.Experiment(aggregate='krum').aggregate.name == 'krum'",
-    "by a star": "from fedlab_widgets.parts.task import *\nassert Austen and from_frame",
     "completed": "assert {'Krum', 'from_frame', 'recipe', 'FedAvg'} <= {*dir(fl)} and 'Krum' in dir(fl.aggregate)",
     "not there": "assert not (hasattr(fl, 'Krumm') or hasattr(fl.encode, 'Krum') or hasattr(fl.encode, 'krum'))",
     "mistyped": "assert \"did you mean 'krum'\" in refusal(lambda: fl.Experiment(aggregate='krumm'))",

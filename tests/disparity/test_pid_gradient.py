@@ -8,7 +8,7 @@ import pytest
 import torch
 
 from fedlab_widgets.disparity import pid_gradient
-from fedlab_widgets.disparity.pid_gradient import gradients, price, projected, steer
+from fedlab_widgets.disparity.pid_gradient import gradients, price, steer
 from fedlab_widgets.disparity.pid_solver import atoms_binary
 
 PARTS = ("global_disparity", "local_disparity", "unique", "redundant", "masked")
@@ -177,7 +177,7 @@ def test_projected_gradients_sum_to_nothing_and_tell_steps_along_the_simplex_the
     step = rng.normal(size=p.shape)
     step -= step.mean((1, 2, 3), keepdims=True)
     for gradient in gradients(p).values():
-        flat = projected(gradient)
+        flat = gradient - gradient.mean((1, 2, 3), keepdims=True)
         np.testing.assert_allclose(flat.sum((1, 2, 3)), 0, atol=1e-10)
         np.testing.assert_allclose((flat * step).sum((1, 2, 3)), (gradient * step).sum((1, 2, 3)), atol=1e-9)
 

@@ -12,9 +12,10 @@ from hypothesis.extra.numpy import arrays
 from fedlab_widgets import Adult, BadInput, from_arrays
 from fedlab_widgets.disparity import private_tables, reading_html
 from fedlab_widgets.disparity import reading as fairness
+from fedlab_widgets.disparity.group_gaps import wilson
 from fedlab_widgets.disparity.predictions import Predictions
 from fedlab_widgets.disparity.private_tables import Private, release
-from fedlab_widgets.disparity.reading import Rate, gap, read, wilson, withheld, worst_first
+from fedlab_widgets.disparity.reading import Rate, gap, read, withheld, worst_first
 
 GROUPS, LABELS = ("Female", "Male"), ("no", "yes")
 FORBIDDEN = re.compile(r"\b(fair(ly|ness)?|unfair\w*|bias\w*|discriminat\w*|unjust\w*|harm\w*|safe|acceptable|"

@@ -295,11 +295,10 @@ def test_pdflatex_prints_any_name_as_it_is(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_summary_still_exports_itself_and_names_the_best_rows(tmp_path):
+def test_a_summary_names_the_best_rows(tmp_path):
     base = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=2), rounds=1)
     found = fl.sweep(base, {"local.lr": [1e-4, 0.3], "local.batch": [32, 64]}, seeds=1, out=tmp_path, progress=False)
-    table = found.summary()
-    assert (table.csv(), table.latex(), table.best(("32",))) == (found.to_csv(), found.to_latex(), {("0.3",)})
+    assert {row for row, batch in found.summary().winners if batch == "32"} == {"0.3"}
     assert len(found.chart("accuracy", "curves").marks) == 4 and len(found.charts("accuracy", "curves")) == 2
 
 

@@ -1,5 +1,1 @@
 """Adaptation to a target domain that has no labels."""
-
-from ...parts.folders import parts_of
-
-__getattr__, __dir__ = parts_of(__name__)

@@ -1,5 +1,1 @@
 """Hierarchical aggregation in a data centre."""
-
-from ...parts.folders import parts_of
-
-__getattr__, __dir__ = parts_of(__name__)

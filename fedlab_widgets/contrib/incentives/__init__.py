@@ -1,5 +1,1 @@
 """Paying clients for costly effort."""
-
-from ...parts.folders import parts_of
-
-__getattr__, __dir__ = parts_of(__name__)

@@ -1,5 +1,1 @@
 """Learning from private aggregates of labels."""
-
-from ...parts.folders import parts_of
-
-__getattr__, __dir__ = parts_of(__name__)

@@ -1,9 +1,5 @@
 """Federated ranking: clients vote on the order of fixed random weights."""
 
-from ...parts.folders import parts_of
-
-__getattr__, __dir__ = parts_of(__name__)
-
 # The parts of this folder work only together.
 EXAMPLE = {"net": {"part": "super_mask", "of": "logistic"}, "local": {"part": "rank_sgd", "lr": 0.1, "batch": 8},
            "distribute": "order", "server": "scores_by_rank"}

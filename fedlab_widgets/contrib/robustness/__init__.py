@@ -1,5 +1,1 @@
 """The Flag aggregator, and aggregation by reputation."""
-
-from ...parts.folders import parts_of
-
-__getattr__, __dir__ = parts_of(__name__)

@@ -1,5 +1,1 @@
 """Updates that are sent as random seeds and coefficients."""
-
-from ...parts.folders import parts_of
-
-__getattr__, __dir__ = parts_of(__name__)

@@ -1,5 +1,1 @@
 """Gradient-boosted trees and oblique forests."""
-
-from ...parts.folders import parts_of
-
-__getattr__, __dir__ = parts_of(__name__)

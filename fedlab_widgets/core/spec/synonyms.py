@@ -57,7 +57,6 @@ def keyword_hint(name: str, value: Any, own: Container[str], elsewhere: bool = T
     for path in paths:
         *_, slot, field = f".{path}".split(".")
         if f"{slot}.{field}" in own or field in own:
-            field = path.rpartition(".")[2]
             return f"here it is called {field!r}; use {field}={code}"
     if not elsewhere:
         return ""

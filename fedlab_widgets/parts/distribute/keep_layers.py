@@ -25,7 +25,6 @@ class LocalLayers(Distribute):
     Source: Arivazhagan et al. (2019) (FedPer), with any set of layers.
     """
 
-    label = "Local layers"
     when = "when clients should share a representation but make personalised predictions"
 
     layers: tuple[str, ...] = Field(("*",), min_length=1,

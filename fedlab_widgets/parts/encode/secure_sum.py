@@ -45,7 +45,6 @@ class SecureAggregation(Encode):
     Source: Bonawitz et al. (2017); neighbours: Bell et al. (2020).
     """
 
-    label = "Secure aggregation"
     tag = "hidden"
     takes = VALUES
     sums = True

@@ -13,7 +13,6 @@ class Uncompressed(Encode):
     Source: McMahan et al. (2017).
     """
 
-    label = "Uncompressed"
     tag = "everything"
     lossless = True
 

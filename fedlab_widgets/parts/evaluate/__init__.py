@@ -2,4 +2,4 @@
 
 from ..folders import parts_of
 
-__getattr__, __dir__ = parts_of(__name__, decompose="...disparity.pid")
+__getattr__, __dir__ = parts_of(__name__)

@@ -12,7 +12,6 @@ from __future__ import annotations
 import math
 from typing import Literal
 
-import numpy as np
 import torch
 from torch import Tensor
 
@@ -169,11 +168,3 @@ def max_sum_selected(stream: Tensor, rho: float, keys: Tensor, interval: int | N
     gumbel = -(-seeds.uniforms(keys, sums.numel(), sums.dtype).to(sums).log()).log().view(-1, *sums.shape)
     selected = (sums + math.sqrt(len(sums) / (2 * rho)) * gumbel).argmax(-1)
     return torch.nn.functional.pad(selected, (1, 0))[:, torch.arange(1, steps + 1) // r]
-
-
-def nearly_tied(steps: int, columns: int = 2, dtype=torch.float64) -> Tensor:
-    """A stream [T, columns] whose first two sums grow by turns and are never further apart than 1: random streams look
-    easier than the worst."""
-    stream = np.zeros((steps, columns))
-    stream[np.arange(steps), np.arange(steps) % min(2, columns)] = 1
-    return torch.from_numpy(stream).to(dtype)

@@ -20,8 +20,9 @@ from ...core.spec.bibliography import cited
 from ...core.spec.part import Spec, parts_in
 from ...core.text import listed, span
 from ...core.user_code.user_objects import is_custom_class
+from ...disparity.group_gaps import wilson
 from ...disparity.predictions import Predictions
-from ...disparity.reading import Rate, other_pairs, read, signed, wilson
+from ...disparity.reading import Rate, other_pairs, read, signed
 from ...engine.forecast import size
 from ...engine.privacy.privacy_record import PrivacyRecord
 from ...parts.fairness.releases import fairness_phrase

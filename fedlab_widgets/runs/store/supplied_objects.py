@@ -90,7 +90,7 @@ def supplied(folder: RunFolder, experiment: Experiment, given: Mapping[str, Any]
         recorded = getattr(experiment, slot)
         wanted = getattr(recorded, "sha256", recorded)
         if any(getattr(value, "sha256", value) != wanted and not same_data(value, str(wanted)) for value in values):
-            raise BadInput(f"{slot} does not match this run, which used {getattr(recorded, 'title', recorded.name)}; "
+            raise BadInput(f"{slot} does not match this run, which used {getattr(recorded, 'title', recorded._title)}; "
                            "pass the original, or omit the argument")
     return experiment
 

@@ -316,10 +316,6 @@ class Lab(w.VBox):
             self._arrange()
             self._follow_state()
 
-    def say_problem(self, text: str, details: str = "", user_frames: str = "") -> None:
-        """Show an error above the plots, with the frames of user code. `details`, a traceback, is collapsed."""
-        self._state.report(text, details, user_frames)
-
     def retire(self) -> None:
         """Close this view, because a newer view of the same lab has replaced it."""
         self._hand_over(None)

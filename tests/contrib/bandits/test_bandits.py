@@ -11,7 +11,6 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.contrib.bandits import noise as bandit_noise
-from fedlab_widgets.contrib.bandits.adaptive_sync import suspects, sync_times
 from fedlab_widgets.contrib.bandits.lin_ucb import LinUCB
 from fedlab_widgets.contrib.bandits.linear_bandit import LinearBandit
 from fedlab_widgets.contrib.bandits.linear_statistics import LinearStatistics
@@ -22,6 +21,8 @@ from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.parts.privatise.prefix_sum_noise import sensitivities
+
+from .adaptive_sync import suspects, sync_times
 
 ORACLE = json.loads((Path(__file__).parents[2] / "oracles" / "privacy.json").read_text())
 

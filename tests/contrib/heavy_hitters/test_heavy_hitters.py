@@ -9,10 +9,10 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets import GRR, OLH, OUE, LeastVariance
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.contrib.heavy_hitters.prefixes import LAST, NONE, Candidates, as_weights, extended, listed, numbers
 from fedlab_widgets.contrib.heavy_hitters.tree_views import scores, truth
-from fedlab_widgets.contrib.oracle import GRR, OLH, OUE, LeastVariance
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import Cohort

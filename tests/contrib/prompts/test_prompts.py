@@ -10,7 +10,6 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
-from fedlab_widgets.contrib import prompts
 from fedlab_widgets.contrib.prompts.frozen_models import Shipped, frozen_model
 from fedlab_widgets.contrib.prompts.vote_ledger import VoteLedger
 from fedlab_widgets.core.accounting.accountant import PoissonSampling
@@ -20,7 +19,7 @@ from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.runs.privacy.privacy_account import account
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
-TWO_TEXTS = prompts.from_texts(["so good", "so poor"] * (toy.ROWS // 2), ["yes", "no"] * (toy.ROWS // 2))
+TWO_TEXTS = fl.from_texts(["so good", "so poor"] * (toy.ROWS // 2), ["yes", "no"] * (toy.ROWS // 2))
 SMALL = fl.recipe("dp-opt").changed(task=TWO_TEXTS, partition=fl.IID(clients=30), schedule=fl.Synchronous(), rounds=3,
                                     local=fl.TokenVote(examples=1))
 PAPER = VoteLedger(1.0, 1 / 1.8, 5e-7, 1e-5)

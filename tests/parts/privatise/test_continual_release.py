@@ -14,7 +14,6 @@ from fedlab_widgets.parts.privatise.continual_release import (
     max_sum_by_trees,
     max_sum_recomputed,
     max_sum_selected,
-    nearly_tied,
     noise,
     prefix_sums,
 )
@@ -24,6 +23,14 @@ ROWS = json.loads((Path(__file__).parents[2] / "oracles" / "privacy.json").read_
     "prefix_sum_mechanisms_single_participation"]["rows"]
 NAMES = {"fresh": "fresh_noise_on_every_prefix", "records": "noise_at_every_step", "tree": "binary_tree",
          "honaker": "binary_tree_honaker_online", "sqrt": "sqrt_toeplitz"}
+
+
+def nearly_tied(steps, columns=2, dtype=torch.float64):
+    """A stream [T, columns] whose first two sums grow by turns and are never further apart than 1: random streams look
+    easier than the worst."""
+    stream = np.zeros((steps, columns))
+    stream[np.arange(steps), np.arange(steps) % min(2, columns)] = 1
+    return torch.from_numpy(stream).to(dtype)
 
 
 def keys(n, purpose="stream"):

@@ -80,7 +80,7 @@ def test_what_was_said_of_another_experiment_is_taken_back(lab):
     lab.settings()
     until(lambda: "</b>: at full speed 3 rounds" in lab.drawer.forecast.value)
     lab.code.button.click()
-    lab.say_problem("of the run before")
+    lab._state.report("of the run before")
     lab.form.show(lab.experiment.changed(rounds=5))
     assert "rounds=5" in lab.code.text.value and "rounds=3" not in lab.code.text.value
     assert "3 rounds" not in lab.drawer.forecast.value and lab._problem.value == ""
