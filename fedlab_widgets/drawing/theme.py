@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 INK, SOFT, GRID, CARD = "#1f1f1f", "#575757", "#e4e4e4", "#ffffff"
-BLUE, SKY, ORANGE, GREEN, VERMILLION, PURPLE, YELLOW = (
-    "#0072b2", "#56b4e9", "#e69f00", "#009e73", "#d55e00", "#cc79a7", "#c9b800")
 PATTERNS = ("", "/", ".", "x", "-", "\\", "|", "+")
 
 ATOMS = ("redundant", "unique", "masked")

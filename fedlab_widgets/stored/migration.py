@@ -49,8 +49,9 @@ def migrated(spec: Any, custom_parts: Collection[str] | None = None) -> Any:
         names |= {BUILT_IN + former: BUILT_IN + key for former, key in KEYS[field].items()}
         spec[field] = _with_keys(spec[field], names)
     if isinstance(attack := spec.get("attack"), dict) and "liars" in attack:
-        # A subclass may have had a field `malicious` too, but `liars` decided who attacked.
-        spec["attack"] = {name: value for name, value in attack.items() if name != "liars"}
+        # A subclass may have set `malicious` or `malicious_count` too, but `liars` decided who attacked.
+        ignored = ("liars",) if attack["liars"] is None else ("liars", "malicious_count")
+        spec["attack"] = {name: value for name, value in attack.items() if name not in ignored}
         spec["attack"]["malicious"] = attack["liars"]
     return spec
 

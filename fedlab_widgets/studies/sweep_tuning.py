@@ -169,7 +169,7 @@ class Search:
 
     def trials(self, grid: Grid) -> Grid:
         """The runs to train first, inside the folder of the sweep `grid`."""
-        return replace(self.grid, path=grid.path / AVERAGING)
+        return replace(self.grid, path=grid.path / AVERAGING, trials_of=grid.path)
 
     def applied(self, grid: Grid, rows: list[dict[str, Any]]) -> Grid:
         """The sweep `grid` with the best candidates, given the rows of all runs of `trials`."""

@@ -43,8 +43,7 @@ for line in sys.stdin:
     print(flush=True)
 """
 CASES = {
-    "by class": "assert fl.Krum is fl.aggregate.krum.Krum",
-    "by file": "assert fl.aggregate.krum.Krum.name == 'krum'",
+    "by class": "assert fl.Krum is fl.aggregate.Krum",
     "by name": "assert fl.Experiment(aggregate='krum').aggregate.name == 'krum'",
     "completed": "assert {'Krum', 'from_frame', 'recipe', 'FedAvg'} <= {*dir(fl)} and 'Krum' in dir(fl.aggregate)",
     "not there": "assert not (hasattr(fl, 'Krumm') or hasattr(fl.encode, 'Krum') or hasattr(fl.encode, 'krum'))",

@@ -13,12 +13,16 @@ from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.spec.problem import problems_of
 from fedlab_widgets.experiments.labels import part_label
 from fedlab_widgets.experiments.scenarios import slot_path
+from fedlab_widgets.stored.migration import FORMER_KEYS
 from fedlab_widgets.studies.sweep_grid import by_name
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 
 KEYED = re.compile(
-    "|".join(rf"\b{slot} = (?:{'|'.join(keys)})\b(?![.(\[]\w|[(\[]| =)" for slot, keys in index.SLOTS.items())
+    "|".join(
+        rf"\b{slot} = (?:{'|'.join([*keys, *FORMER_KEYS.values()])})\b(?![.(\[]\w|[(\[]| =)"
+        for slot, keys in index.SLOTS.items()
+    )
 )
 CONFLICTS = [
     {"privatise": fl.CentralDP()},

@@ -126,6 +126,13 @@ def test_a_stopped_run_resumes_to_the_result_of_the_release(script, name):
     assert_holds(script["predictions"](run, name), finished["predictions"], tolerance=1e-3)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["builtin_own_parts"])
+def test_the_same_classes_count_as_no_change(script):
+    stored = fl.open_run("stored")
+    assert fl.difference(stored, fl.run(stored.experiment, "again", progress=False)).changes == {}
+
+
 @pytest.mark.parametrize("name", ["private_arrays_stopped"])
 def test_a_run_that_began_with_seeded_noise_on_the_users_data_does_not_continue(refused):
     before = event_files()

@@ -48,10 +48,12 @@ def test_an_earlier_split_is_marked_beside_a_new_one(sweep):
     assert [*sweep(setting(), {"task": tasks}).marks] == ["all"]
 
 
-def test_other_settings_are_refused_with_their_difference(sweep, refused):
-    path = sweep(setting(), {"local.lr": [0.1]}).path
+@pytest.mark.parametrize("tune", [None, {"local.lr": [0.1, 0.3]}])
+def test_other_settings_are_refused_with_their_difference(sweep, refused, tune):
+    path = sweep(setting(), ONE, tune=tune, tune_seeds=tune and 1).path
     before = files_in(path)
-    refused(lambda: sweep(setting(server=fl.ServerSGD(lr=0.5)), {"local.lr": [0.1]}), "server.lr", "fl.open_sweep")
+    other = partial(sweep, setting(attack=fl.SignFlip()), ONE, tune=tune, tune_seeds=tune and 1)
+    refused(other, "attack = SignFlip()", f"fl.open_sweep({str(path)!r})")
     assert files_in(path) == before
 
 

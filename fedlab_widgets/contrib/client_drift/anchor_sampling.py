@@ -9,6 +9,7 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...core.client_table import ClientTable
 from ...core.messages import SHARED_STATE, UPDATE, Itemised, Message, RunInfo, itemised, nbytes
 from ...core.random import seeds
 from ...core.round_state import RoundContext
@@ -16,19 +17,7 @@ from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.stages import Point, Stage, StageOrder
 from ...core.text import listed
-from ...core.types import (
-    Block,
-    ClientTable,
-    Cohort,
-    Interrupted,
-    PartState,
-    RunState,
-    Stop,
-    Tamper,
-    TrainResult,
-    UpdateLayout,
-    View,
-)
+from ...core.types import Block, Cohort, Interrupted, PartState, RunState, Stop, Tamper, TrainResult, UpdateLayout, View
 from ...core.world import World
 from ...parts.local.base import POLL, Local
 from ...parts.local.batches import batches
@@ -218,7 +207,7 @@ class AnchorSampling(Local):
             again = -(-len(plan.world.eligible) // sampler.size)
         if self.every and gcd(self.every, again) > 1:
             yield Problem(f"local = AnchorSampling has anchors once in {self.every} rounds, so with schedule.sampler "
-                          "= in_turn some clients would never be anchors",
+                          "= RoundRobin some clients would never be anchors",
                           f"set schedule.sampler to 'UniformSampler', or local.every to a number coprime to {again}, "
                           "the length of the sampler's cycle", "schedule.sampler")
         if "residual" in encode.init(plan.world, plan.space).own:

@@ -7,23 +7,12 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...core.client_table import ClientTable
 from ...core.layout import Coordinates
 from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import (
-    Block,
-    ClientTable,
-    Cohort,
-    Interrupted,
-    Kind,
-    PartState,
-    RunState,
-    Stop,
-    Tamper,
-    TrainResult,
-    UpdateLayout,
-)
+from ...core.types import Block, Cohort, Interrupted, Kind, PartState, RunState, Stop, Tamper, TrainResult, UpdateLayout
 from ...core.world import World
 from ...parts.local.base import Local
 from . import EXAMPLE

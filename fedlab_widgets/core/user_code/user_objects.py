@@ -273,6 +273,10 @@ def code_versions(spec: Spec) -> dict[str, str]:
 
 def edited_parts(spec: Spec, settings: Mapping[str, Any]) -> list[str]:
     """Names of the user's classes and objects whose code differs from a run's; `settings` is `Started.settings`."""
-    recorded = settings.get("code", {})
-    return [name for name, now in code_versions(spec).items() if (then := recorded.get(name, now)) != now
-            and then.startswith(CLASS_FORMAT) == now.startswith(CLASS_FORMAT)]
+    return edited_code(settings.get("code", {}), code_versions(spec))
+
+
+def edited_code(before: Mapping[str, str], after: Mapping[str, str]) -> list[str]:
+    """The names under which two results of `code_versions` are known to differ."""
+    return [name for name, now in after.items() if (then := str(before.get(name, now))) != now
+            and then.startswith(CLASS_FORMAT) == str(now).startswith(CLASS_FORMAT)]

@@ -43,7 +43,7 @@ class Bucketing(Before):
 
     def misfits(self, e):
         if name := knows_clients(self.then):
-            yield Problem(f"aggregate: bucketing mixes the updates of several clients, but {name} must know which "
+            yield Problem(f"aggregate: Bucketing mixes the updates of several clients, but {name} must know which "
                           "client sent each update", "choose another aggregator for then")
 
     def problems_with_data(self, plan):

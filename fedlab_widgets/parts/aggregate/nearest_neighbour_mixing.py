@@ -42,7 +42,7 @@ class NearestNeighbourMixing(Before):
 
     def misfits(self, e):
         if name := knows_clients(self.then):
-            yield Problem(f"aggregate: nearest_neighbour_mixing mixes the updates of several clients, but {name} must "
+            yield Problem(f"aggregate: NearestNeighbourMixing mixes the updates of several clients, but {name} must "
                           "know which client sent each update", "choose another aggregator for then")
 
     def problems_with_data(self, plan):

@@ -6,6 +6,7 @@ import re
 from textwrap import shorten
 from typing import Any
 
+from ...core.user_code.user_objects import edited_code
 from ...experiments.automatic import automatic_changes
 from ...experiments.experiment import Experiment
 from ...experiments.paths import value_at, within
@@ -31,9 +32,8 @@ def changed_settings(before: Record, after: Record) -> dict[str, tuple[str, str]
         paths = [path for path in differing([old, new]) if path != "name"]
         found = {path: (_short(old.get(path)), _short(new.get(path))) for path in paths}
     versions = [record.start.settings.get("code", {}) for record in (before, after)]
-    for name in sorted(versions[0].keys() & versions[1].keys()):
-        if versions[0][name] != versions[1][name]:
-            found[f"code of {name}"] = str(versions[0][name])[:6], str(versions[1][name])[:6]
+    for name in sorted(edited_code(*versions)):
+        found[f"code of {name}"] = str(versions[0][name])[-6:], str(versions[1][name])[-6:]
     branches = described(before.events) or "none", described(after.events) or "none"
     if branches[0] != branches[1]:
         found["changes during the run"] = branches

@@ -10,7 +10,7 @@ def verify_participation(run) -> str:
     """Check that no client participated more often than the privacy accountant assumed.
 
     Args:
-        run: A run with central DP whose sampler limits participation: `in_turn` (at most once in b rounds) or `full`
+        run: A run with central DP whose sampler limits participation: `RoundRobin` (at most once in b rounds) or `full`
             (at most once per round).
 
     Returns:

@@ -62,7 +62,7 @@ def _reasons(e: Experiment | None, start: Started, known: Sequence[Event]) -> It
     record = PrivacyRecord(e, known)
     has_changed = _draws_secret_noise(e) and not record.has_secret_noise
     if has_changed and any(guarantee.spent and guarantee.seeded for guarantee in record.guarantees()):
-        yield "it began with seeded noise, and noise is now secret"
+        yield "it began with seeded noise, which is no longer the default on your data"
 
 
 def _draws_secret_noise(e: Experiment) -> bool:

@@ -110,7 +110,7 @@ def test_bad_input_is_refused(refused):
     client = np.repeat([0, 1], [30, 6])   # of six rows, three are test or validation samples
     refused(lambda: plan_of(np.zeros((36, 1)), np.arange(36) % 2, client, local=BagSGD(bag=8)),
             "local.bag = 8", "3 training samples of the smallest client", "cannot span clients")
-    refused(lambda: fl.Experiment(local=BagSGD(), fairness=(fl.FairWeights(),)), "fair_weights", "unknown")
+    refused(lambda: fl.Experiment(local=BagSGD(), fairness=(fl.FairWeights(),)), "FairWeights", "unknown")
 
 
 def test_a_task_with_a_loss_of_its_own_is_refused(line, refused):

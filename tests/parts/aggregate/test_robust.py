@@ -341,7 +341,7 @@ def test_the_trusted_client_must_be_there_and_honest(line):
 def test_rules_that_know_clients_take_no_mixed_rows(line):
     for wrap in (a.Bucketing, a.NearestNeighbourMixing):
         assert "choose another aggregator" in refusal(line, aggregate=wrap(then=a.FoolsGold()))
-        assert "fltrust" in refusal(line, aggregate=wrap(then=a.NormClipping(then=a.FLTrust())))
+        assert "FLTrust" in refusal(line, aggregate=wrap(then=a.NormClipping(then=a.FLTrust())))
     line(SIX, aggregate=a.NormClipping(then=a.FLTrust()))
 
 

@@ -70,7 +70,10 @@ def test_a_subclass_may_set_either_default():
         malicious: float = 0.5
 
     class Three(fl.SignFlip):
-        malicious_count: int | None = 3
+        malicious_count: int = 3
 
-    attacks = Half(), Three(), Three(malicious=0.1), fl.SignFlip()
-    assert [len(liars(attack, 10, seed=0)) for attack in attacks] == [5, 3, 1, 2]
+    attacks = Half(), Half(malicious_count=4), Three(), Three(malicious=0.1), fl.SignFlip()
+    assert [len(liars(attack, 10, seed=0)) for attack in attacks] == [5, 4, 3, 1, 2]
+    # Version 0.9 stored both, and the fraction trained.
+    stored = '{"schema": 1, "attack": {"part": "three", "liars": 0.2, "malicious_count": 3, "scale": 2}}'
+    assert fl.Experiment.from_json(stored).attack == Three(malicious=0.2, scale=2)

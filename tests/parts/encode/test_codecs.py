@@ -255,7 +255,7 @@ def test_recipes_train(name, tmp_path):
     recipe = fl.Experiment(**dict(fl.recipe(name))).changed(task=fl.Digits(), partition=fl.IID(clients=10), rounds=2)
     run = fl.run(recipe, out=tmp_path / "run", progress=False)
     e, width = run.experiment, 64 * 64 + 64 + 64 * 10 + 10
-    assert run.status == "finished" and type(e.encode).__name__ in encode.__all__
+    assert run.status == "finished" and type(e.encode).__name__ in dir(encode)
     assert run.history.bytes_up.nunique() == 1
     if name != "powersgd":   # whose bytes depend on the shapes
         clients = 5 if name == "fedpaq" else 10

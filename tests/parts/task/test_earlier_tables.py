@@ -89,4 +89,4 @@ def test_a_run_continues_on_its_rows_and_a_sweep_mixes_no_others(tmp_path):
     assert len(run.history) == 2 and (len(run.clients), len(task.clients)) == (2, 3)
     with pytest.raises(fl.BadInput, match="fl.open_sweep"):
         fl.sweep(experiment.changed(task=task), {"local.lr": [0.1, 0.2]}, **how)
-    assert [old.sha256 in spec.read_text() for spec in how["out"].glob("**/seed-*/spec.json")] == [True, True]
+    assert [old.sha256 in spec.read_text() for spec in how["out"].glob("**/seed-*/spec.json")] == [True]

@@ -113,7 +113,7 @@ def test_data_without_groups_get_a_partition_with_an_effect(screen, task):
     assert s.set(task=task).partition == fl.Dirichlet(clients=8) and s.notice["actions"] == ["Undo"]
 
 
-@pytest.mark.parametrize("mechanism", ["central_dp", "laplace"])
+@pytest.mark.parametrize("mechanism", ["gaussian", "laplace"])
 def test_secure_aggregation_makes_room_for_local_noise(screen, mechanism):
     s = screen(DIGITS.changed(privatise=fl.LocalDP(epsilon=0.2, mechanism=mechanism), encode="secure_aggregation",
                               net=fl.Logistic(), rounds=1))
