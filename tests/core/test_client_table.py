@@ -88,14 +88,14 @@ def test_a_run_with_rows_in_a_file_is_the_same_and_resumes(six_rounds, whole, fa
 MEMORY = """
 import ctypes
 import torch
-from fedlab_widgets.core.client_table import HELD, Table
+from fedlab_widgets.core.client_table import HELD, ClientTable
 from fedlab_widgets.core.tensor_file import pieces
 
 def now(kind):
     return int(next(line for line in open("/proc/self/status") if line.startswith(kind)).split()[1]) * 1024
 
 width = 2_000_000   # 8 MB a row: 100 rows are 800 MB
-table, rows = Table(1_000_000, torch.zeros(width)), torch.ones(4, width)
+table, rows = ClientTable(1_000_000, torch.zeros(width)), torch.ones(4, width)
 rows @ rows.T       # whatever a first product sets up
 before = now("VmRSS")
 for k in range(25):

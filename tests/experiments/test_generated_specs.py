@@ -184,6 +184,8 @@ def test_every_part_of_the_house_runs_with_its_defaults(slot):
             name: part.model_dump(mode="json") for name, part in beside(cls()).items() if name != slot}
         if cls in (fl.CNN, fl.LeNet, fl.ReferenceCNN, fl.Distorted, fl.Domains, fl.Rotated):
             fields["task"] = TASKS["images"].model_dump(mode="json")
+        if cls is fl.TreeEnsemble:   # without the field, it is a spec of version 0.6
+            fields["net"]["binning"] = "quantiles"
         said = outcome(fields)
         # these want rows of their own
         assert said == "finished" or cls.name in ("char_transformer", "hugging_face", "soft_prompt", "text_files",

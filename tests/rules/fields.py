@@ -114,8 +114,9 @@ def silent_fields(part):
     assert outcome(part), f"{part!r} does not run"
     # What a method takes from the setting's optimiser is tested with the rule on trials.
     inherited = part.from_setting if part.holds_setting else ()
+    # On built-in data, `secret_noise=False` is the default; `test_secret_noise.py` shows what it does.
     fields = {name: field for name, field in type(part).model_fields.items()
-              if name not in (*inherited, *NOT_SHOWN.get(part.name, ()))}
+              if name not in ("secret_noise", *inherited, *NOT_SHOWN.get(part.name, ()))}
     silent = {name: "" for name in fields if is_silent(part, name)}
     for switch, field in fields.items():
         dependent = [name for name in fields if part.only_with.get(name, [None])[0] == switch]

@@ -57,6 +57,15 @@ def test_other_settings_are_refused_with_their_difference(sweep, refused, tune):
     assert files_in(path) == before
 
 
+def test_a_task_with_its_own_loss_is_compared_too(sweep, refused):
+    def own_loss(validation):
+        return fl.from_arrays(X, (X[:, 0] > 0).astype(int), loss=nn.CrossEntropyLoss(), validation=validation)
+
+    first, again = (sweep(setting().changed(task=own_loss(0.2)), ONE) for _ in range(2))
+    assert first.data.equals(again.data)
+    refused(lambda: sweep(setting().changed(task=own_loss(0.3)), ONE), "task.validation = 0.2")
+
+
 def test_rows_from_before_an_edit_of_the_model_are_marked(sweep):
     scale = 1.0
 

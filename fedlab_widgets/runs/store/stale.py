@@ -177,8 +177,9 @@ def same_settings(stored: Experiment, experiment: Experiment) -> bool:
 def differing_settings(stored: Experiment, experiment: Experiment) -> list[str]:
     """The paths for which `same_settings` is false."""
     then, now = _without_fingerprints(_kept_like(stored, experiment)), _without_fingerprints(experiment)
-    paths = {slot: [path for path, _ in differences(then[slot], now[slot], slot)] for slot in now}
-    return [path for slot in now if then[slot] != now[slot] for path in paths[slot] or [slot]]
+    slots = [slot for slot in now if then[slot] != now[slot]]
+    found = {slot: differences(getattr(stored, slot), getattr(experiment, slot), slot) for slot in slots}
+    return [path for slot in slots for path in dict(found[slot]) or [slot]]
 
 
 def _kept_like(stored: Experiment, experiment: Experiment) -> Experiment:
