@@ -147,7 +147,8 @@ def bytes_(case):
     least = {MODEL: cohort.invited * model, CODEC_STATE: cohort.invited * nbytes(state.memory["encode"].sent),
              SHARED_STATE: cohort.invited * nbytes(state.memory["local"].sent)}
     for kind, size in least.items():
-        need(down[kind] >= size or kind in resized and expected_bytes(plan, state)[1],
+        is_declared = kind in resized and (kind == SHARED_STATE or expected_bytes(plan, state)[1])   # not all need it
+        need(down[kind] >= size or is_declared,
              f"the round reports {down[kind]} bytes of {kind}, but {size} are needed")
     expected, exact = expected_bytes(plan, state)
     if exact:

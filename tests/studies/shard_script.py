@@ -30,7 +30,8 @@ if __name__ == "__main__":
     out, index, count, *fatal = sys.argv[1:]
     x = np.random.default_rng(0).normal(size=(200, 3)).astype("float32")
     base = fl.Experiment(task=fl.from_arrays(x, (x[:, 0] > 0) * 1, group=(x[:, 1] > 0) * 1), net=fl.Logistic(),
-                         partition=fl.IID(clients=2), local=fl.PrivateSGD(noise_multiplier=1.0), rounds=2)
+                         partition=fl.IID(clients=2), rounds=2,
+                         local=fl.PrivateSGD(noise_multiplier=1.0, secret_noise=False))
     if fatal:
         die_at(*fatal)
     found = fl.sweep(base, {"method": [fl.FedAvg(), OnlyInTheJob()]}, 2, out, tune={"local.lr": [0.01, 1]}, workers=1,

@@ -138,10 +138,10 @@ class TreeEnsemble(FittedNet):
     bins: int = Field(32, ge=2, le=256, title="bins", description="number of bins per feature")
     public_samples: int = Field(0, ge=0, le=100_000, title="public samples", description=(
         "training samples, at most half, that are made public to place the bins; 0 to use `binning`"))
-    binning: Literal["quantiles", "grid", "legacy"] = Field(
+    binning: Literal["quantiles", "grid"] | None = Field(
         "quantiles", title="binning", json_schema_extra=OMIT_DEFAULT,
-        description="quantiles of summed counts, or a fixed grid; legacy only opens the runs of version 0.6")
-    earlier_defaults: ClassVar[dict[str, Any]] = {"binning": "legacy"}
+        description="quantiles of summed counts, or a fixed grid; empty only in the stored runs of version 0.6")
+    earlier_defaults: ClassVar[dict[str, Any]] = {"binning": None}
 
     @property
     def public_rows(self) -> int:
@@ -162,7 +162,7 @@ class TreeEnsemble(FittedNet):
         return self.build(data.x.shape[1:], data.outputs)
 
     def adapt_to_loss(self, module: Any, task: Any, data: Data) -> None:
-        if self.binning == "legacy":   # a stored run, whose outputs have the default link
+        if self.binning is None:   # a stored run, whose outputs have the default link
             return
         order = data.y.cpu().reshape(len(data.y), -1).sum(1).argsort()   # so that the first and last class are tried
         y = load_batch(data.x, data.y, order[torch.arange(32) * (len(order) - 1) // 31])[1]
@@ -187,8 +187,8 @@ class TreeEnsemble(FittedNet):
             edges.copy_((values[below] + values[(below + 1).clamp(max=len(values) - 1)]) / 2)
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:
-        if self.binning == "legacy":
-            yield Problem("net.binning = 'legacy' is that of version 0.6, which trained differently",
+        if self.binning is None:
+            yield Problem("net.binning is missing, as in version 0.6, which trained differently",
                           "set it to 'quantiles' or 'grid'", "net.binning", [{".binning": "quantiles"}])
         if flaw := plan.world.net.leaf_steps.flaw:
             yield Problem(f"net = {self._title} cannot minimise the task's loss, which {flaw}", "use a criterion such "

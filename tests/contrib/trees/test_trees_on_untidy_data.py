@@ -124,7 +124,7 @@ def test_a_saved_spec_keeps_its_grid_and_its_json():
     fields = json.loads(experiment(arrays()).to_json())
     assert fields["net"].pop("binning") == "quantiles"
     saved = fl.Experiment.from_json(json.dumps(fields))
-    assert saved.changed(rounds=2).net.binning == "legacy" and json.loads(saved.to_json()) == fields
+    assert saved.changed(rounds=2).net.binning is None and json.loads(saved.to_json()) == fields
 
 
 def test_a_stored_run_finds_a_table_that_was_centred_on_its_mean(monkeypatch):
