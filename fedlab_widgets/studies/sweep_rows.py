@@ -86,6 +86,7 @@ class Rows:
             with blaming(names):
                 data = ready(cell, self._executor, self._device)[0].world.data
                 metrics.append(PrimaryMetric.of_task(cell.net.own_task or cell.task, data))
+                del data  # or the device would hold two copies while the next is made
         if len({each.positives for each in metrics}) > 1:  # no one class can head the table
             metrics = [replace(each, positives=()) for each in metrics]
         labels = sorted({each.label for each in metrics})

@@ -282,8 +282,7 @@ class Half(fl.Local):
     def gives(self, world): return fl.SGD().gives(world)
     def steps_of(self, sizes, largest): return torch.ones_like(sizes)
     def train(self, world, start, cohort, mine, keys, tamper, stop):
-        from fedlab_widgets.core.types import Trained
-        return Trained(start * self.share, start.norm(dim=1))
+        return fl.TrainResult(start * self.share, start.norm(dim=1))
 
 e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), net=fl.MLP(hidden=(8,)), rounds=2, local=Half())
 facts = lambda executor: [x.fixed() for x in fl.stream(e, executor=executor)][1:]

@@ -126,7 +126,8 @@ class Workload:
         return fl.Experiment(
             task=fl.from_datasets(data, test=test) if self.lazy else fl.from_arrays(*data, test=test),
             net=self.model(size), partition=fl.IID(clients=size.clients), rounds=rounds,
-            local=fl.PrivateSGD(lr=LR, epochs=1, batch=BATCH, clip=1, noise_multiplier=1) if self.private else local,
+            local=fl.PrivateSGD(lr=LR, epochs=1, batch=BATCH, clip=1, noise_multiplier=1, secret_noise=False)
+            if self.private else local,   # seeded, so that two devices can be compared
             schedule=fl.Synchronous(sampler=fl.UniformSampler(m=size.cohort)))
 
     def loop(self, size: Size, device: torch.device) -> Iterator[float]:

@@ -163,7 +163,7 @@ class PrivacyRecord:
         if not implements(e.distribute, "kept"):
             return True
         if self.start is None:
-            return e.local.gives(cpu_world(e, warm=False)).width > 0
+            return e.local.gives(cpu_world(e)).width > 0
         trained = [event for event in self.ended.values() if event.trips]
         return not trained or any(map(_update_bytes, trained))
 

@@ -47,8 +47,9 @@ def language(path, **options):
     return fl.from_texts(TRAIN, client=CLIENTS, tokenizer=path, test=TEST, **options)
 
 
-def chat(path):
-    return fl.from_texts(TRAIN, responses=TRAIN[::-1], client=CLIENTS, tokenizer=path, test=(TEST, TEST[::-1]))
+def chat(path, **options):
+    return fl.from_texts(TRAIN, responses=TRAIN[::-1], client=CLIENTS, tokenizer=path, test=(TEST, TEST[::-1]),
+                         **options)
 
 
 def labelled(path):
@@ -427,7 +428,7 @@ def test_a_hugging_face_dataset(models):
 
 @pytest.mark.release
 def test_another_process_resumes_from_the_folder_alone(models, tmp_path, python):
-    e = experiment(chat(models["llama"]), rounds=2)
+    e = experiment(chat(models["llama"], keep_rows=True), rounds=2)
     whole, half = run(e, tmp_path / "whole"), run(e.changed(rounds=1), tmp_path / "half")
     python(f"import fedlab_widgets as fl; fl.open_run({str(half.path)!r}).resume(rounds=2, progress=False)")
     assert torch.equal(fl.open_run(half.path).tensor("model"), whole.tensor("model"))
