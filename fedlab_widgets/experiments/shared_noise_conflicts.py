@@ -63,9 +63,8 @@ def _sum_problems(e: Experiment) -> Iterator[Problem]:
         yield refusal(need, "remove it", "privatise", {"privatise": None})
     elif type(e.aggregate) is not Mean or e.aggregate.weights != "samples":
         need = f"the mean weighted by samples, but aggregate = {e.aggregate!r}"
-        unmasked = (
-            [OWN_NOISE | {"encode": Uncompressed()}] if e.encode.sums else []
-        )  # the aggregator may need each update
+        # The aggregator may need each update.
+        unmasked = [OWN_NOISE | {"encode": Uncompressed()}] if e.encode.sums else []
         yield refusal(need, "use fl.Mean()", "aggregate", {"aggregate": Mean()}, *unmasked)
     if type(e.encode) not in (Uncompressed, SecureAggregation):
         need = f"exact updates, but encode = {e.encode._title} changes each one"

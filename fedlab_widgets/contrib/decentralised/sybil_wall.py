@@ -83,8 +83,8 @@ class SybilWall(Gossip):
         nobody = torch.zeros(world.clients, dtype=torch.int64)
         tables = {"learnt": start.new_zeros(world.clients, len(start)), "round": nobody, "links": nobody,
                   "told_by": nobody, "trust": torch.zeros(min(world.clients, SHOWN), dtype=torch.float64)}
-        return super().init(world, space) | PartState({name: ClientTable(world.clients, fill) for name,
-                                                       fill in tables.items()})
+        return super().init(world, space) | PartState({name: ClientTable(world.clients, fill)
+                                                       for name, fill in tables.items()})
 
     def combine(self, world: World, total: list[Tensor], weights: Tensor, expected: float, cohort: Cohort,
                 mine: PartState) -> tuple[AggregationResult, PartState]:

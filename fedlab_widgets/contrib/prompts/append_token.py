@@ -28,8 +28,8 @@ class AppendToken(Server):
     when = "with local = TokenVote"
     takes = frozenset({Kind.COUNTS})
 
-    def step(self, world: World, state: RunState, value: dict[str, Tensor], memory: PartState) -> tuple[Tensor,
-                                                                                                        PartState]:
+    def step(self, world: World, state: RunState, value: dict[str, Tensor],
+             memory: PartState) -> tuple[Tensor, PartState]:
         model, now = state.model.clone(), turn(world, state.round)
         held, spec = world.layout.views(model), prompted(world).spec
         most, winner = value["votes"][:spec.candidates if now is None else None].max(0)

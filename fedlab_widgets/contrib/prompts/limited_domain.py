@@ -83,8 +83,8 @@ class LimitedDomain(Privatise):
         k = min(self.finalists, len(counts) - 1)
         return tokens[:k], torch.cat([ranked[:k], ranked[k:k + 1] + _margin(ledger)])
 
-    def noise(self, total: Tensor, ledger: Any, sensitivity: float, key: Tensor, mine: PartState) -> tuple[Tensor,
-                                                                                                           PartState]:
+    def noise(self, total: Tensor, ledger: Any, sensitivity: float, key: Tensor,
+              mine: PartState) -> tuple[Tensor, PartState]:
         tokens, counts = self.contest(total, ledger)
         gumbel = -(-noise.precise_uniforms(key.to(total.device), len(counts)).log()).log()
         won = torch.arange(len(tokens), device=total.device) == (counts + ledger.noise_multiplier * gumbel).argmax()

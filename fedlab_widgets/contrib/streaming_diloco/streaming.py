@@ -70,8 +70,8 @@ class Streaming(Adam):
             yield Problem(f"local.overlap = {self.overlap} must be less than local.steps = {self.steps}, because only "
                           "one fragment may be in transit", f"set it to at most {self.steps - 1}",
                           "local.overlap local.steps")
-        if not isinstance(e.schedule, Synchronous) or not isinstance(e.schedule.sampler,
-                                                                     AllClients) or e.schedule.dropout:
+        if (not isinstance(e.schedule, Synchronous) or not isinstance(e.schedule.sampler, AllClients)
+                or e.schedule.dropout):
             yield Problem("local = Streaming needs every client in every round, or it would miss fragments",
                           "set schedule to 'Synchronous' with sampler=all_clients and dropout=0", "schedule")
         if not isinstance(e.distribute, (Broadcast, Changes)):

@@ -76,8 +76,8 @@ class GeneticSearch(Server):
         unknown = torch.zeros(marginals_of(world).cells, dtype=world.dtype, device=world.device)
         return PartState(shared={"answers": unknown})
 
-    def step(self, world: World, state: RunState, value: dict[str, Tensor], memory: PartState) -> tuple[Tensor,
-                                                                                                        PartState]:
+    def step(self, world: World, state: RunState, value: dict[str, Tensor],
+             memory: PartState) -> tuple[Tensor, PartState]:
         m = marginals_of(world)
         codes, answers = codes_in(world, state.model[None])[0], memory.shared["answers"]
         if "errors" in value:   # adaptive: zero but in the marginals that were selected in this round

@@ -93,8 +93,8 @@ class RowNoise(Privatise):
     def bound(self, rows: Tensor, mine: PartState) -> Tensor:
         return rows.clamp(-EXACT, EXACT)
 
-    def noise(self, total: Tensor, ledger: Any, sensitivity: float, key: Tensor, mine: PartState) -> tuple[Tensor,
-                                                                                                           PartState]:
+    def noise(self, total: Tensor, ledger: Any, sensitivity: float, key: Tensor,
+              mine: PartState) -> tuple[Tensor, PartState]:
         if self.select is not None:
             return self._select_and_measure(total, ledger.noise_multiplier * sensitivity, key.to(total.device), mine)
         due = mine.shared["moved by a row"]   # 0 once the counts are released: nothing more is sent

@@ -71,8 +71,8 @@ class SecureAggregation(Encode):
     def wire(self, space: UpdateLayout, dtype: torch.dtype) -> dict[str, tuple[int, torch.dtype]]:
         return {"sum": (space.width, TYPES[self.bits]), "type": (0, dtype)}
 
-    def encode(self, rows: Tensor, space: UpdateLayout, keys: Tensor, mine: PartState) -> tuple[dict[str, Tensor],
-                                                                                                PartState]:
+    def encode(self, rows: Tensor, space: UpdateLayout, keys: Tensor,
+               mine: PartState) -> tuple[dict[str, Tensor], PartState]:
         most = 2 ** (self.bits - 1) - 2 ** max(self.bits - 25, 0)   # the largest that float32 has below an overflow
         whole = (rows * 2**self.point).round_().clamp_(-most, most)
         return {"sum": whole.to(TYPES[self.bits]), "type": rows[:, :0]}, mine

@@ -42,8 +42,8 @@ class Ternary(Encode):
     def wire(self, space: UpdateLayout, dtype: torch.dtype) -> dict[str, tuple[int, torch.dtype]]:
         return {"codes": (-(-space.width // len(PLACES)), torch.uint8), "scale": (len(_layers(space)), dtype)}
 
-    def encode(self, rows: Tensor, space: UpdateLayout, keys: Tensor, mine: PartState) -> tuple[dict[str, Tensor],
-                                                                                                PartState]:
+    def encode(self, rows: Tensor, space: UpdateLayout, keys: Tensor,
+               mine: PartState) -> tuple[dict[str, Tensor], PartState]:
         layers = rows.split(_layers(space), dim=1)
         if self.clip is not None:
             bounds = [self.clip * layer.square().mean(1, keepdim=True).sqrt() for layer in layers]

@@ -28,8 +28,7 @@ class FlatRound(Training):
     """
 
     def __init__(self, optimiser: Optimiser, world: World, start: Tensor, cohort: Cohort, memory: PartState,
-                 keys: Tensor,
-                 tamper: Tamper | None, stop: Stop):
+                 keys: Tensor, tamper: Tamper | None, stop: Stop):
         total = optimiser._steps_taken(world, cohort, self.epoch_sizes(optimiser, world, cohort))
         self.order = order = total.argsort(descending=True, stable=True)
         self.total, self.who = total[order], upload(order, world.device)

@@ -62,8 +62,7 @@ class Training:
     """An optimiser's training of C clients in one round. The other arguments are those of `Local.train`."""
 
     def __init__(self, optimiser: Optimiser, world: World, start: Tensor, cohort: Cohort, memory: PartState,
-                 keys: Tensor,
-                 tamper: Tamper | None, stop: Stop):
+                 keys: Tensor, tamper: Tamper | None, stop: Stop):
         self.optimiser, self.world, self.start, self.cohort = optimiser, world, start, cohort
         self.keys, self.tamper, self.stop = keys, tamper, stop
         self.lr = optimiser.rate(cohort.round, world.rounds)

@@ -29,8 +29,8 @@ class Server(RoundPart):
         return PartState()
 
     @abstractmethod
-    def step(self, world: World, state: RunState, value: dict[str, Tensor], memory: PartState) -> tuple[Tensor,
-                                                                                                        PartState]:
+    def step(self, world: World, state: RunState, value: dict[str, Tensor],
+             memory: PartState) -> tuple[Tensor, PartState]:
         """Compute the new global model.
 
         Args:

@@ -102,8 +102,8 @@ class _Comparison:
         if not built_in_name(e.local):   # the Method menu shows the user's class instead of the name
             default = USUAL
             self.menus.add("local")
-        if e.privatise is None and "secure_aggregation" in (answers_of(e)
-                                                            or ()):   # the name of the mechanism implies it
+        # The name of the mechanism implies it.
+        if e.privatise is None and "secure_aggregation" in (answers_of(e) or ()):
             self.menus.add("encode")
         if e.privatise is not None and e.privatise.central:
             default = default.model_copy(update={"aggregate": USUAL.aggregate.model_copy(update=BOUNDED_MEAN)})
