@@ -47,6 +47,14 @@ def within(path: str, other: str) -> bool:
     return f"{path}.".startswith(f"{other}.")
 
 
+def clients_path(partition: Part, at: str = "partition") -> str:
+    """The path of the number of clients; empty if the data determine it."""
+    if "clients" in type(partition).model_fields:
+        return f"{at}.clients"
+    inner = getattr(partition, "of", None)
+    return clients_path(inner, f"{at}.of") if isinstance(inner, Part) else ""
+
+
 def shown_at(spec: Any, path: str, value: Any) -> Any:
     """A value for a dotted path, with only the shape of any data. The spec need not have that path."""
     parent, _, name = path.rpartition(".")

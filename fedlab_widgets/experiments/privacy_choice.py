@@ -8,7 +8,7 @@ from ..core.errors import BadInput
 from ..core.spec.auto import AUTO, as_written
 from ..core.spec.part import Part
 from ..parts.local.base import Local
-from ..parts.local.private_settings import with_noise, without_noise
+from ..parts.local.private_settings import RULES, with_noise, without_noise
 from ..parts.local.private_sgd import PrivateSGD
 
 FEW_CLIENTS = 100   # with fewer, the noise that hides one client drowns the updates of the others
@@ -22,6 +22,13 @@ def are_few(clients: int | None) -> bool:
 def budget_of(mechanism: Part | dict[str, Any]) -> dict[str, Any]:
     """A mechanism's target epsilon and delta. Its noise multiplier would give another mechanism another epsilon."""
     return {name: value for name in ("epsilon", "delta") if (value := dict(mechanism).get(name)) is not None}
+
+
+def terms_of(private: Local, local: Local) -> dict[str, Any]:
+    """The arguments of `private()` that put other local training under the same DP-SGD, apart from its own clipping."""
+    stepping = {"rule"}.union(*(type(plain).model_fields for plain in RULES.values()))
+    terms = {name: value for name, value in as_written(private).items() if name not in stepping}
+    return terms | {"clip": dict(local.optimiser_in_force).get("clip") or dict(private)["clip"]}
 
 
 def with_dp_sgd(local: Local, **budget: Any) -> Local | None:

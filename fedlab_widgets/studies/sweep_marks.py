@@ -12,7 +12,8 @@ from ..core.user_code.user_objects import map_objects
 from ..experiments.editing import METHOD_SLOTS
 from ..experiments.experiment import Experiment
 from ..experiments.labels import field_label, part_label, slot_label, value_label
-from ..experiments.methods.algorithm import Algorithm, is_mean, label_of
+from ..experiments.methods.algorithm import Algorithm, as_method, label_of
+from ..experiments.methods.choices import chosen_parts
 from ..experiments.methods.swap import METHOD, loses_privacy, replaced, separate, swap
 from ..experiments.paths import within
 from ..experiments.supplied import is_supplied
@@ -38,16 +39,17 @@ def marks_of(e: Experiment, changes: Mapping[str, Any], cell: Experiment, tuned:
     shared, setting = separate(map_objects(fedavg, lambda part: part.refreshed()))   # as the cell's fingerprints are
     parts, kept = separate(cell)
     marks, own = [], dict.fromkeys(map(_noun, replaced(cell)))
+    if not as_method(cell.method)._federates:
+        omitted = [shared.pop(slot) for slot in [*shared] if slot not in parts]
+        marks += [Mark(f"runs without {label_of(part)}") for part in omitted]
     own |= dict.fromkeys(_noun(slot) for slot, part in shared.items()
                          if parts.get(slot) != part and not isinstance(part, tuple)
                          and not any(within(path, slot) for path in (*changes, *tuned) if path != slot))
     own |= dict.fromkeys(_noun(slot) for slot in METHOD_SLOTS   # an axis that asks for FedAvg's part
                          if slot in changes and slot not in shared and getattr(setting, slot) and slot in parts
                          and type(parts[slot]) is not type(getattr(setting, slot)))
-    if cell.attack != cell.active_attack:
+    if fedavg.attack and not cell.active_attack:
         marks.append(Mark("runs without the attack"))
-    if getattr(changes.get(METHOD), "hooks_class", None) and cell.local.written_as is None:
-        marks.append(Mark("runs without its hooks"))
     if cell.local.has_own_steps and not cell.local.needs_columns:
         own["update rule"] = None
     if {"local.epochs", "local.steps"} & {*tuned}:   # setting one clears the other
@@ -57,7 +59,9 @@ def marks_of(e: Experiment, changes: Mapping[str, Any], cell: Experiment, tuned:
         is_tuned = any(within(path, at) for at in tuned)
         if loses_privacy(setting, kept, path):
             marks.append(Mark(f"runs without {part_label(getattr(setting, slot))}", lost_privacy=True))
-        elif slot == "aggregate" and setting.privatise != kept.privatise or is_tuned or slot in ("name", "seed"):
+        elif is_tuned or slot in ("name", "seed", "attack"):
+            continue
+        elif slot == "aggregate" and setting.privatise != kept.privatise:
             continue   # the mean's weights follow the privacy mechanism
         elif path == slot or slot in replaced(cell) or slot == "partition" or is_supplied(getattr(kept, slot)):
             own[_noun(slot)] = None
@@ -76,22 +80,12 @@ def _public_samples(setting: Experiment, cell: Experiment) -> Iterator[Mark]:
         yield Mark(f"takes up to {count:,} samples from the clients, with their true labels, to prepare its model")
 
 
-def unused_parts(e: Experiment, cells: Collection[Experiment], axes: Collection[str]) -> Iterator[str]:
-    """A warning for each part of the experiment's own method that no row has."""
-    rows = [separate(cell)[0] for cell in cells]
-    for slot, part in separate(e)[0].items():
-        path = "local.correct" if slot == "correct" else slot
-        varied = any(within(axis, path) for axis in axes) and type(part) in [type(row.get(slot)) for row in rows]
-        if not (is_mean(part) or varied or path in axes) and all(row.get(slot) != part for row in rows):
-            yield (f"each row of the method axis runs its own method, so none has your {path} = {label_of(part)}. To "
-                   f'give it to all rows, add the axis "{path}": [experiment.{path}]; to compare with it, add '
-                   "experiment.method as a row")
-
-
-def shared_setting(e: Experiment, varied: Collection[str]) -> str:
-    """A sentence on what all runs share, without the paths that axes or tuning vary."""
+def shared_setting(e: Experiment, varied: Collection[str], common: Collection[str] = ()) -> str:
+    """A sentence on what all runs share, without the `varied` paths, and with the method's parts in `common` slots."""
+    if METHOD in varied:
+        e = separate(e)[1].model_copy(update=chosen_parts(e) | {slot: getattr(e, slot) for slot in common})
     said = []
-    for slot, value in separate(e)[1] if METHOD in varied else e:
+    for slot, value in e:
         usual = slot not in ("task", "partition", "net", "local") and value == Experiment.model_fields[slot].default
         if not (usual or slot in (*varied, "name", "rounds", "seed")):
             said.append(f"{_noun(slot)} {described(value, slot, varied)}".replace("  ", " "))

@@ -18,11 +18,10 @@ from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
 from ..experiments.methods.algorithm import as_method
-from ..experiments.methods.removal import removed_slots
 from ..runs.preparation import ready
 from ..runs.quick_try import cut
 from ..runs.report.primary_metric import PrimaryMetric
-from .sweep_marks import marks_of, shared_setting, unused_parts
+from .sweep_marks import marks_of, shared_setting
 from .sweep_methods import METHOD, changed, lacking, varied_parts
 from .sweep_table import Names
 from .sweep_titles import is_title
@@ -77,7 +76,7 @@ class Rows:
         if not self._methods:
             return ""
         adjusted = [path for cell in self.cells.values() for path in automatic_changes(self.setting, cell)]
-        return shared_setting(self.setting, [*self._axes, *self._tuned, *adjusted])
+        return shared_setting(self.setting, [*self._axes, *self._tuned, *adjusted], self._common)
 
     def primary_metric(self) -> PrimaryMetric:
         """The metric that heads the table. This tries each experiment on its data, and so runs the user's code."""
@@ -100,12 +99,9 @@ class Rows:
 
     def warnings(self) -> list[str]:
         """Where the rows are not what their names say."""
-        stays = "stays in the rows of the method axis, so they are not the published methods alone"
-        texts = [f"{slot} {stays}" for slot in self._common]
+        texts = []
         for names, marks in self.marks.items():
             texts += [f"{self._title(names)} {mark}, so its row is marked" for mark in marks]
-        if self._methods:
-            texts += unused_parts(self.setting, self.cells.values(), self._axes)
         return [*dict.fromkeys(texts)]
 
     def _title(self, names: Names) -> str:
@@ -126,16 +122,15 @@ class Rows:
             return up_to_date(cut(changed(self.setting, changes, hold=False, others=methods)))
 
     def _marks(self, changes: Mapping[str, Any], cell: Experiment) -> tuple[str, ...]:
-        """Lost privacy is refused, unless the row asks for it."""
+        """Lost privacy is refused, unless the row asks for it or is a baseline that sends nothing."""
         if not self._methods:
-            is_removed = removed_slots(self.setting, changes, cell)
-            return (f"runs without {as_method(self.setting.method).label}",) if is_removed else ()
+            return ()
         marks = marks_of(self.setting, changes, cell, self._tuned)
         lost = [mark for mark in marks if mark.lost_privacy]
-        if lost and not isinstance(changes[METHOD], (Experiment, Mapping)):
+        if lost and as_method(cell.method)._federates and not isinstance(changes[METHOD], (Experiment, Mapping)):
             raise BadInput(
                 f"the method {lost[0].text}, which the setting has. Remove the row, or give it as an experiment "
-                "without that protection, as in setting.changed(method=..., local=fl.SGD()); it is then marked"
+                "without that protection, as in setting.changed(method=..., privatise=None); it is then marked"
             )
         return tuple(mark.text for mark in marks)
 

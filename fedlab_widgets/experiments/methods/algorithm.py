@@ -26,12 +26,11 @@ from ...parts.net.base import Net
 from ...parts.personalise.base import Personalise
 from ...parts.schedule.base import Schedule
 from ...parts.server.base import Server
-from ..editing import METHOD_SLOTS
+from ..editing import METHOD_SLOTS, SHARED_SLOTS
 from ..experiment import Experiment
 from ..labels import method_label, part_label
 from .hooks import Hooks
 
-SHARED_SLOTS = ("local", "schedule", "net")   # hold the setting's part, or a method's part that takes values from it
 DEFAULTS = {name: Experiment.model_fields[name].default for name in (*SHARED_SLOTS, *METHOD_SLOTS)}
 # Beside a named method these are additions. Other parts would make it another method, as distillation does of FedPer.
 ADDITIONS = {"fairness", "encode", "aggregate", "server"}
@@ -54,6 +53,7 @@ class Algorithm(Hooks):
     recipe: ClassVar[str] = "fedavg"   # the recipe that has this method, with its label and its measured result
     brings: ClassVar[dict[str, Any]] = {}   # its parts by slot; each `argument` sets a field of one of them
     hooks_class: ClassVar[Any] = None   # the `fl.Method` that calls a subclass's hooks
+    _federates: ClassVar[bool] = True   # a baseline that does not omits what acts on updates
     _for_users: ClassVar[tuple[str, ...]] = ("label", "parts", "recipe")
     _advice_in_slot: ClassVar[str] = "is a whole method, not one part; pass it as method="
 
@@ -184,7 +184,12 @@ def combined(parts: dict[str, Any], added: dict[str, Any]) -> tuple[dict[str, An
         if part == parts.get(name):
             continue
         if isinstance(part, tuple):
-            parts[name] = (*parts.get(name, ()), *part)
+            own = parts.get(name, ())
+            new = [each for each in part if each not in own]
+            if {*map(type, own)} & {*map(type, new)}:
+                clashes.append(name)
+            else:
+                parts[name] = (*own, *new)
         elif name not in parts or is_mean(parts[name]):
             parts[name] = part
         else:

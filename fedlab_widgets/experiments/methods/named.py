@@ -183,6 +183,7 @@ class LocalOnly(Algorithm):
     """Baseline without federation: each client trains alone and is evaluated with its own model."""
 
     recipe = "local-only"
+    _federates = False
     brings = {"distribute": LocalLayers()}
 
 
@@ -194,6 +195,7 @@ class Centralised(Algorithm):
     """
 
     recipe = "centralised"
+    _federates = False
     brings = {"distribute": PooledTraining()}
 
 

@@ -17,6 +17,7 @@ from ..labels import method_label
 from ..paths import has_path, value_at
 from ..supplied import is_supplied
 from .algorithm import Algorithm, as_method
+from .choices import without_choices
 from .swap import METHOD, separate
 
 if TYPE_CHECKING:
@@ -52,13 +53,18 @@ def is_method(name: str) -> bool:
         name == DEFAULT.name or _method(name).parts or defining(name))
 
 
-def method_named(text: str) -> Algorithm:
-    """The method of a recipe. Raises BadInput for one that is also defined by its setting, as DP-FedAvg is."""
+def method_named(text: str, e: Experiment = DEFAULT) -> Algorithm:
+    """The method of a recipe, for an experiment. Raises BadInput for one that its setting defines, as for DP-FedAvg."""
     name = recipe_named(text)
     if paths := defining(name):
         raise BadInput(f"method = {text!r} would change {', '.join(paths)}, which the setting decides; start from "
                        f'fl.recipe("{name}"), or set that yourself and use fl.recipe("{name}").method')
-    return _method(name)
+    return _tuned(e, name)
+
+
+def _tuned(e: Experiment, name: str) -> Algorithm:
+    """A recipe's method, with the user's arguments if the experiment has it already."""
+    return as_method(without_choices(e).method) if has_recipe(e, name) else _method(name)
 
 
 def recipe_with(method: Algorithm) -> str:
@@ -106,7 +112,7 @@ def recipe_changes(e: Experiment, name: str, whole: bool = False) -> dict[str, A
     >>> recipe_changes(fl.Experiment(), "fedsgd")
     {'name': 'fedsgd', 'method': FedAvg(), 'local.steps': 1, 'local.batch': None}
     """
-    changes = {"name": name, METHOD: _method(name), **defining(name)}
+    changes = {"name": name, METHOD: _tuned(e, name), **defining(name)}
     if (whole or not is_method(name)) and not any(map(is_users_own, parts_in(e))):
         own = _method(name).parts.keys() & {*METHOD_SLOTS}
         return {slot: part for slot, part in as_written(_setting(name)).items() if slot not in own} | changes
@@ -144,11 +150,15 @@ def has_centralised_decay(e: Experiment) -> bool:
 
 def has_recipe(e: Experiment, name: str) -> bool:
     """Whether an experiment has a recipe's method, with whatever arguments, and the values that define the recipe."""
-    method = as_method(e.method)
+    method, recipe = as_method(without_choices(e).method), _method(name)
     setting = separate(e)[1]
-    same_method = method == _method(name) or method.recipe == name
-    return same_method and all(has_path(setting, path) and value_at(setting, path) == value
-                               for path, value in defining(name).items())
+    is_edited = name in (e.name, method.recipe) and _classes(method) == _classes(recipe)
+    return (method == recipe or is_edited) and all(has_path(setting, path) and value_at(setting, path) == value
+                                                   for path, value in defining(name).items())
+
+
+def _classes(method: Algorithm) -> list[type]:
+    return [type(part) for part in parts_in(Algorithm(**method.parts))]
 
 
 def without_recipe(e: Experiment, name: str) -> dict[str, Any]:

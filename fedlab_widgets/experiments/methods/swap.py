@@ -1,12 +1,12 @@
 """The one rule for exchanging methods, which `Experiment.changed`, sweeps, the lab, requests and exported code share.
 
-A swap replaces the whole method and keeps every value of the setting. A value that it cannot keep is a `Problem`.
+A swap replaces the method, and keeps the setting and the parts that were chosen beside it. What it cannot keep is a
+`Problem`.
 """
 
 from __future__ import annotations
 
 import re
-import warnings
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
@@ -17,12 +17,11 @@ from ...core.spec.sharing import on_setting, replaces_setting, setting_of, witho
 from ...parts.aggregate.mean import BOUNDED_MEAN
 from ...parts.partition.base import unpooled
 from ..automatic import usual_optimiser
-from ..editing import METHOD, METHOD_SLOTS, replace
-from ..experiment import Experiment, Unchecked
-from ..incompatibilities import misfits
+from ..editing import METHOD, METHOD_SLOTS, SHARED_SLOTS, keeping_privacy, replace
+from ..experiment import OFF, Experiment, Unchecked
 from ..labels import table, value_label
 from ..paths import differences, has_path, value_at
-from .algorithm import DEFAULTS, SHARED_SLOTS, Algorithm, as_method, combined, is_mean, named
+from .algorithm import DEFAULTS, Algorithm, as_method, combined, is_mean, named
 
 
 class Swap(NamedTuple):
@@ -30,7 +29,7 @@ class Swap(NamedTuple):
 
     Attributes:
         experiment: Its parts need not fit together.
-        lost: One problem for each value of the setting that the method has no place for.
+        lost: One problem for each value of the setting, and each chosen part, that the method has no place for.
         rest: The changes that remain to be applied, because their paths lead into the method.
     """
 
@@ -73,45 +72,50 @@ def swap(e: Experiment, changes: Mapping[str, Any], hold: bool = True) -> Swap:
         changes: As `Experiment.changed` takes them. A method's parts among them are added to the new method.
         hold: False for an `fl.Method` that cannot train with the setting's optimiser, which is then lost.
     """
+    from .choices import chosen_parts, omitted_by_baseline  # which imports this module
+
+    method = _method_in(changes, e)
     whole = {path: value for path, value in changes.items() if "." not in path and path != METHOD}
     before = separate(e)[1]
-    setting = replace(before, whole, Unchecked)
+    setting = replace(before, chosen_parts(e) | dict(keeping_privacy(before, whole)), Unchecked)
     # A default that is asked for, as in `aggregate=fl.Mean()`, counts like any other part.
-    asked = {slot: part for slot in METHOD_SLOTS
-             if slot in whole and (part := getattr(setting, slot)) and part == getattr(before, slot) == DEFAULTS[slot]}
+    asked = {slot: part for slot in METHOD_SLOTS if whole.get(slot) not in OFF
+             and (part := getattr(setting, slot)) and part == getattr(before, slot) == DEFAULTS[slot]}
     dotted = {path: value for path, value in changes.items() if "." in path
               and (METHOD in changes or not path.startswith(f"{METHOD}."))}
     first = {path: value for path, value in dotted.items()
              if path.partition(".")[0] not in (METHOD, *METHOD_SLOTS) and has_path(setting, path)}
-    setting, method = replace(setting, first, Unchecked), _method_in(changes, e)
+    setting = replace(setting, first, Unchecked)
+    if not method._federates:
+        setting = replace(setting, omitted_by_baseline(setting), Unchecked)
     if method.hooks_class:
-        method = _as_it_can_run(setting, method, asked)
+        _check_hooks(setting, method)
     new, lost = _put_on(setting, method, hold, asked)
     # A method's own optimiser takes "local.lr" too. Corrections have been added to the method's.
     rest = {path: value for path, value in dotted.items()
             if path not in first or has_path(new, path) and not path.startswith(("local.correct", "partition"))}
     if "name" not in changes and has_default_name(e) and separate(new)[0] != separate(e)[0]:
-        new = new.model_copy(update={"name": name_for(as_method(new.method))})
+        new = new.model_copy(update={"name": _name_on(setting, method, hold)})
     return Swap(new, [problem for problem in lost if problem.paths[-1] not in rest], rest)
 
 
-def _as_it_can_run(e: Experiment, method: Algorithm, asked: dict[str, Any]) -> Algorithm:
-    """A user's subclass of a named method, or with a warning its parent, if only that fits the experiment."""
-    def problems_of(each: Algorithm) -> list[Problem]:
-        new = _put_on(e, each, True, asked)[0]
-        return new.problems() if e.local.protected_unit else misfits(new)   # DP-SGD needs a trial of `train`
+def _name_on(e: Experiment, method: Algorithm, hold: bool) -> str:
+    """The name of the method alone, so that the parts beside it remain choices."""
+    from .choices import CHOICE_SLOTS
 
-    parent = named(combined(method.defined(), method._added())[0])
-    if "local" in parent.parts or "local" in separate(e)[0]:
-        reason = "another part does the local training; subclass fl.Method instead"
-    elif unsaved := _unsaved_attributes(method):
-        reason = f"self.{unsaved[0]} would not be saved with the run; declare it as a setting, as in `mu: float = 0.1`"
-    elif (problems := problems_of(method)) and not problems_of(parent):
-        reason = problems[0]
-    else:
-        return method
-    warnings.warn(f"{method.label} runs as {parent.label}, without its hooks: {reason}", stacklevel=5)
-    return parent
+    plain = separate(e)[1]
+    bare = with_computed(e, **{slot: getattr(plain, slot) for slot in CHOICE_SLOTS})
+    return name_for(as_method(_put_on(bare, method, hold, {})[0].method))
+
+
+def _check_hooks(e: Experiment, method: Algorithm) -> None:
+    """Raise BadInput if the hooks of a user's subclass of a named method would not run as they are written."""
+    if "local" in combined(method.defined(), method._added())[0] or "local" in separate(e)[0]:
+        raise BadInput(f"method = {method.label} cannot run its hooks, because another part does the local training; "
+                       "subclass fl.Method instead")
+    if unsaved := _unsaved_attributes(method):
+        raise BadInput(f"method = {method.label} sets self.{unsaved[0]}, which would not be saved with the run; "
+                       "declare it as a setting, as in `mu: float = 0.1`")
 
 
 def _unsaved_attributes(method: Algorithm) -> list[str]:
@@ -138,7 +142,7 @@ def _put_on(e: Experiment, method: Algorithm, hold: bool, asked: dict[str, Any])
         raise BadInput(f"method = {method.label} has corrections, which local = {new.local._title} cannot apply; "
                        "remove one of them")
     lost = [Problem(f"method = {method.label} has its own {slot}, so it cannot keep {slot} = "
-                    f"{value_label(getattr(e, slot))}", "remove one of them", (METHOD, slot)) for slot in clashes]
+                    f"{value_label(getattr(e, slot))}", paths=(METHOD, slot)) for slot in clashes]
     return new, [*lost, *_lost(method, setting, separate(new)[1])]
 
 
@@ -174,17 +178,22 @@ def folder_name(label: str) -> str:
 
 
 def has_default_name(e: Experiment) -> bool:
-    return e.name in table("methods")["methods"] or e.name == name_for(as_method(e.method))
+    from .choices import without_choices
+
+    return e.name in table("methods")["methods"] or e.name == name_for(as_method(without_choices(e).method))
 
 
 def _method_in(changes: Mapping[str, Any], e: Experiment) -> Algorithm:
     """The method that the changes name, or the experiment's own with new values for paths such as "method.mu"."""
+    from .choices import without_choices
     from .recipes import method_named
 
     if METHOD in changes:
         value = changes[METHOD]
-        return method_named(value) if isinstance(value, str) else as_method(value)
-    method = e.method
+        if value in OFF:
+            return named({})
+        return method_named(value, e) if isinstance(value, str) else as_method(value)
+    method = without_choices(e).method
     values = {path.partition(".")[2]: value for path, value in changes.items() if path.startswith(f"{METHOD}.")}
     given = {name: value for name, value in method if name in method.model_fields_set}
     return as_method(type(method)(**given | values))
@@ -196,8 +205,8 @@ def _lost(method: Algorithm, setting: Experiment, kept: Experiment) -> Iterator[
             continue
         text = f"method = {method.label} cannot keep {path} = {value_label(value_at(setting, path))}"
         if loses_privacy(setting, kept, path):
-            yield PrivacyProblem(f"{text}, so it would run without that protection", "choose another method, or "
-                                 f"change {path} first", (METHOD, path), [{path: now}])
+            yield PrivacyProblem(f"{text}, so it would run without that protection", "choose another method",
+                                 (METHOD, path))
         else:
             yield Problem(text, f"set {path} to {value_label(now)}, or choose another method", (METHOD, path),
                           [{path: now}])

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from copy import deepcopy
+from itertools import takewhile
 from typing import Any
 
 from pydantic.fields import FieldInfo
@@ -13,17 +14,19 @@ from pydantic.fields import FieldInfo
 from ...core.errors import BadInput
 from ...core.spec.auto import AUTO, AUTO_NAMES, auto_fields, auto_names
 from ...core.spec.part import Part, Spec, catalogue, parts_in
-from ...core.spec.problem import PrivacyProblem, problems_of, refuse
+from ...core.spec.problem import problems_of
 from ...parts.aggregate.mean import BOUNDED_MEAN
 from ...parts.local.private_sgd import PrivateSGD
 from ...parts.privatise.gaussian import CentralDP
 from ..changes import draft, put
 from ..conflicts import Resolution, resolutions
-from ..editing import METHOD_SLOTS, renamed, replace
+from ..editing import METHOD_SLOTS, SHARED_SLOTS, edit, renamed, replace
 from ..experiment import Evaluation, Experiment, Unchecked
+from ..incompatibilities import misfits
 from ..methods.algorithm import combined, named
+from ..methods.choices import chosen_parts, own_parts
 from ..methods.recipes import adapter_names, is_adapter_recipe, is_method, recipe_changes
-from ..methods.swap import METHOD, replaced, separate, swap
+from ..methods.swap import METHOD, separate
 from ..paths import NESTED_SLOTS, slot_path
 from ..privacy_choice import are_few, budget_of, with_dp_sgd, without_dp_sgd
 from ..recipes import BOOK
@@ -157,19 +160,18 @@ class Settings:
             self.asked[path] = old
             self.reasons.setdefault(path, self.why)
             return path
-        if cls is PrivateSGD and (private := with_dp_sgd(self._now().local.optimiser_in_force)):
+        if cls is PrivateSGD and (private := with_dp_sgd(separate(self._now())[1].local)):
             new = draft(private)
         kept = {name: self.get(self.inner(path, name)) for name in KEPT.get(path, ())
                 if name not in (old or {}).get(AUTO_NAMES, ())}
-        keeps_method = vars(cls).get("in_setting") and ("name" in self.asked or not replaced(self._now()))
-        method = self._now().method if keeps_method else None
+        before = self._now() if path in SHARED_SLOTS else None
         self.set(path, new)
         for name, value in kept.items():
             is_alternative = path == "attack"   # its count is empty until it is set
             if value is not None and (is_alternative or self.get(self.inner(path, name)) is not None):
                 put(self.fields, self.inner(path, name), value, {})
-        if method is not None:   # "FedProx with Adam"
-            self._swap({METHOD: method, "name": self.fields["name"]})
+        if before is not None:   # "FedProx with Adam" keeps the method, and any DP-SGD
+            self._take(edit(before, {path: self.get(path)}, Unchecked))
         return path
 
     def _base_path(self) -> str:
@@ -189,14 +191,15 @@ class Settings:
         """Put a recipe's method on the setting, or load it `whole`. A second one in a request is added to the first."""
         now = self._now()
         changes = recipe_changes(now, name, whole)
-        added = {slot: getattr(now, slot) for slot in METHOD_SLOTS if slot in self.asked}
         if "name" in self.asked:
             if name != self.asked["name"] and is_adapter_recipe(name) and is_adapter_recipe(self.asked["name"]):
                 self._contest("net")
             elif name != self.asked["name"] and is_method(name) and is_method(self.asked["name"]):
                 self.notes.append(f"{self.asked['name']} and {name} make one method together, not two runs.")
-            changes[METHOD] = named(combined(changes[METHOD].parts, separate(now)[0])[0])
-        self._swap({path: value for path, value in changes.items() if path == "name" or path not in self.asked} | added)
+            changes[METHOD] = named(combined(changes[METHOD].parts, own_parts(now))[0])
+        changes = {path: value for path, value in changes.items() if path == "name" or path not in self.asked}
+        added = {slot: getattr(now, slot) for slot in METHOD_SLOTS if slot in self.asked}
+        self._take(edit(now, changes | added, Unchecked))
         self.asked["name"] = name
         self.chosen += [type(part) for part in parts_in(BOOK[name].experiment)
                         if part.name != self.get(f"{part.slot}.part", USUAL)]
@@ -213,12 +216,8 @@ class Settings:
         return {slot: AUTO if slot in self.fields.get(AUTO_NAMES, ()) else value
                 for slot, value in self.fields.items() if slot in written}
 
-    def _swap(self, changes: dict[str, Any]) -> None:
-        """Apply a swap. A value that the method cannot keep is noted, and lost privacy is refused."""
-        new, lost, rest = swap(self._now(), changes)
-        refuse(problem for problem in lost if isinstance(problem, PrivacyProblem))
-        self.notes += [f"{problem.text}." for problem in lost]
-        new = replace(new, rest, Unchecked)
+    def _take(self, new: Experiment) -> None:
+        """Write the slots in which the result of an edit differs."""
         for slot, value in new:
             if draft(value) != self.fields[slot]:
                 self.bring(slot, draft(value))
@@ -264,7 +263,7 @@ class Settings:
         try:
             return self._experiment({})
         except BadInput as error:
-            if ways := resolutions(self.start, self._changes()):
+            if ways := self._ways_out():
                 raise Incompatible(problems_of(error)[0].text, ways) from None
             needs = next(filter(self._with, self._needs()), None)
             if needs is None:
@@ -274,6 +273,13 @@ class Settings:
             needs = fewer if self._with(fewer) else needs
         self.reasons |= dict.fromkeys(needs, NEEDED)
         return self._experiment(needs)
+
+    def _ways_out(self) -> list[Resolution]:
+        """Those of a clash between choices. Any others would replace the data or the number of clients."""
+        with suppress(BadInput):
+            wanted = self._now()
+            return [*takewhile(lambda way: way.label, resolutions(wanted, misfits(wanted)))]
+        return []
 
     def _with_dp_sgd(self) -> Experiment | None:
         """The experiment under DP-SGD, if the request turns privacy on for few clients and names no mechanism."""
@@ -302,7 +308,8 @@ class Settings:
         mean = {f"aggregate.{name}": value for name, value in BOUNDED_MEAN.items()}
         yield {path: value for path, value in mean.items() if path not in self.asked}
         free = [slot for slot in USUAL if slot != "name" and slot not in {path.split(".")[0] for path in self.asked}]
-        free = [slot for slot in free if not supplied_in(getattr(self.start, slot))]
+        chosen = [*chosen_parts(self.start), *(["attack"] if self.start.attack else [])]
+        free = [slot for slot in free if slot not in chosen and not supplied_in(getattr(self.start, slot))]
         if self.start.net.cached_backbone:   # a recipe's model could not read its photos or texts
             free = [slot for slot in free if slot != "net"]
         if "name" in self.asked:   # the method that was asked for is not given up for another's parts

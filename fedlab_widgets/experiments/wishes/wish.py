@@ -27,7 +27,6 @@ from .phrases import read
 from .request_model import RequestModel
 from .sentence import Sentence
 from .settings import Incompatible, Settings
-from .tolerance import with_enough_tolerance
 
 LONGEST = 500   # characters
 EXAMPLE = "20 clients, Dirichlet 0.1, FedProx, ε = 3"
@@ -241,7 +240,6 @@ def _contradicted(sentence: Sentence, found: Wish) -> list[Clause]:
 
 def _finished(settings: Settings, unknown: tuple[str, ...] = (), skipped: tuple[str, ...] = ()) -> Wish:
     def result(new: Experiment, otherwise: str = "another field replaces it") -> Wish:
-        new = with_enough_tolerance(new, settings)
         changes = tuple(Change(path, value_at(settings.start, path), value,
                                _why(path, [*settings.reasons.items()]) or otherwise)
                         for path, value in _differences(settings.start, new))

@@ -15,7 +15,6 @@ from pydantic import BaseModel
 from ...core.errors import BadInput
 from ...core.spec.part import Part
 from ...core.text import listed
-from ...experiments.editing import edit
 from ...experiments.experiment import Experiment
 from ...experiments.fairness_conflicts import lacks_groups
 from ...experiments.methods.algorithm import Algorithm
@@ -79,7 +78,7 @@ class Entry:
         """Its experiment before tuning. Raises BadInput if it does not fit the problem."""
         setting = challenge.experiment.changed(**self.changes)
         try:
-            e = edit(setting, {METHOD: self.method})   # without the warning of `changed`
+            e = setting.changed(method=self.method)
         except BadInput:   # as in a sweep, it may still run with a mark
             e = changed(setting, {METHOD: self.method})
         if e.own_models and not e.distribute.pools and not challenge.personalised:

@@ -19,7 +19,6 @@ from ...core.language import translate
 from ...core.spec.auto import auto_fields, auto_names, written_default
 from ...core.spec.part import Part, Spec, catalogue
 from ...core.user_code.user_function import UserFunction
-from ...experiments.editing import removal
 from ...experiments.labels import capitalised, part_description
 from ...experiments.paths import value_at
 from ...experiments.supplied import hidden_fields
@@ -282,14 +281,13 @@ class PartField(SlotField):
         choice = self.kind.read(change.new)
         self.also = None, ""
         kept = None if isinstance(choice, Part) else self._kept(choice)
-        before, note = self.host.experiment, ""
+        note = ""
         if kept is None or self.host.submit_all({self.path: kept}, self.path, waits=False):
             note = self.host.choose(self.path, choice)
         now = value_at(self.host.experiment, self.path)
         if now and menu_key(now) != change.new and self.path not in self.host.waiting:
-            note = "The method stays, and uses your choice. To remove it, choose another method."
-        removed = removal(before, {self.path: choice}, self.host.experiment)
-        self.also = self.kind.write(now), f"{note} {removed}".strip()
+            note = "The method and the privacy stay, and use your choice. Their own menus remove them."
+        self.also = self.kind.write(now), note
         self.show(now)
 
     def _kept(self, choice: Any) -> dict | None:

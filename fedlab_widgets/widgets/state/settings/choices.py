@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from ....core.spec.part import Part
+from ....experiments.editing import SHARED_SLOTS
 from ....experiments.experiment import Experiment
-from ....experiments.methods.algorithm import SHARED_SLOTS
 from ....experiments.paths import has_path, value_at, within
 from ....experiments.supplied import supplied_in
 from .main_controls import controls

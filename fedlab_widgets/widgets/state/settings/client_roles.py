@@ -12,10 +12,9 @@ from ....core.errors import BadInput
 from ....core.language import translate
 from ....engine.plan import liars
 from ....experiments.experiment import Experiment
-from ....experiments.paths import value_at
+from ....experiments.paths import clients_path, value_at
 from ....parts.attack.sign_flip import SignFlip
 from ...kit import field_texts
-from .main_controls import clients_path
 from .partition_preview import preview_of
 
 ROLES = ("included", "excluded", "malicious")

@@ -7,9 +7,11 @@ from typing import NamedTuple
 
 from ....core.language import numerals, translate, translate_label
 from ....core.spec.problem import Problem
-from ....experiments.conflicts import Resolution
+from ....experiments.conflicts import resolutions
 from ....experiments.experiment import Experiment
 from ....experiments.labels import path_label
+from ....experiments.methods.algorithm import label_of
+from ....experiments.methods.choices import own_slots
 from ....experiments.methods.swap import separate
 from ....experiments.paths import value_at
 from ....experiments.privacy_choice import with_own_noise
@@ -17,8 +19,7 @@ from ....experiments.recipes import BOOK
 from ....experiments.remedies import remedies
 from ...kit import field_texts
 from .main_controls import CONTROLS, control_at, controls, privacy_part, slots_text, value_text
-from .trial import USUAL
-from .ways_out import ways_out
+from .trial import USUAL, slot_of
 
 MOST_NAMED = 3   # settings on one button
 
@@ -32,8 +33,8 @@ class Conflict(NamedTuple):
     ways_out: list[tuple[str, Experiment]]
 
 
-def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str, runs: Callable[[Experiment], bool],
-                known: Sequence[Resolution] = ()) -> Conflict:
+def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str,
+                runs: Callable[[Experiment], bool]) -> Conflict:
     """Describe why an experiment cannot run, and find its ways out.
 
     Args:
@@ -41,21 +42,18 @@ def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str, runs:
         problems: Why it cannot run.
         key: The control whose choice caused this, which the ways out keep if they can; "" if it is unknown.
         runs: Whether an experiment can run.
-        known: Ways out that were found without the data. If any of them runs, no others are searched for.
     """
-    problem = problems[0]
-    if known:   # two choices clash, and earlier problems may only concern what one of them brings along
-        problem = next((each for each in problems if len(parties(wanted, each)) > 1), problem)
+    # If two choices clash, earlier problems may only concern what one of them brings along.
+    problem = next((each for each in problems if len(parties(wanted, each)) > 1), problems[0])
     shown, named = controls(wanted, None), parties(wanted, problem)
     key = key or next(iter(named), "")
 
     def keeps_choice(e: Experiment) -> bool:
-        return controls(e, None)[key].value == shown[key].value and runs(e)
+        return controls(e, None)[key].value == shown[key].value
 
-    ways = [(way.label, way.experiment) for way in known if runs(way.experiment)]
-    if not ways:
-        found = ways_out(wanted, problems, keeps_choice, _slot_of(wanted, key)) if key else []
-        ways = [*{_label(wanted, new): new for new in found or ways_out(wanted, problems, runs)}.items()]
+    found = [*resolutions(wanted, problems, runs, keeps_choice, _slot_of(wanted, key))] if key else []
+    found = found or [*resolutions(wanted, problems, runs)]
+    ways = [*{label or _label(wanted, new): new for label, new in found}.items()]
     choice = value_text(key, shown[key]) if key else ""
     if key and shown[key].value == "":
         choice = f"{translate(CONTROLS[key][0])} → {choice}"
@@ -63,6 +61,8 @@ def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str, runs:
     others = [named[other] for other in rivals if named[other] != choice]
     if choice and wanted.net.cached_backbone and "net" in problem.paths:   # the model has no control of its own
         others = [field_texts.title(wanted.net.cached_backbone)]
+    elif not others and key != "method" and {*map(slot_of, problem.paths)} & own_slots(wanted):
+        others = [shown["method"].text]
     if others:
         text = translate("{choice} cannot be combined with {other}.", choice=choice, other=others[0])
     else:
@@ -78,26 +78,18 @@ def parties(e: Experiment, problem: Problem) -> dict[str, str]:
             and (key in ("task", "partition", "clients") or shown[key].value != usual[key].value)}
 
 
-def loss_of(now: Experiment, wanted: Experiment, lost: Sequence[Problem]) -> Conflict:
-    """A method cannot keep some values. The way out gives them up: "Use Gradient clipping → None"."""
-    def setting(path: str, value: object) -> str:
-        return f"{translate_label(path_label(now, path))} → {numerals(field_texts.brief(value))}"
-
-    path, choice = lost[0].paths[-1], value_text("method", controls(wanted, None)["method"])
-    text = translate("{choice} cannot be combined with {other}.", choice=choice,
-                     other=setting(path, value_at(separate(now)[1], path)))
-    values = [setting(*item) for problem in lost for change in problem.changes for item in change.items()]
-    way = translate("Use {settings}", settings=", ".join(values) or choice)
-    return Conflict("method", text, str(lost[0]), [(way, wanted)])
-
-
-def method_conflict(now: Experiment, new: Experiment, reason: str) -> Conflict:
-    """The method cannot train with the chosen privacy mechanism. The way out has another method."""
-    shown = controls(new, None)
-    choice, method = shown["privatise"].text, controls(now, None)["method"].text
-    text = translate("{choice} cannot be combined with {other}.", choice=choice, other=method)
-    way = translate("Keep {kept}, use {new}", kept=choice, new=shown["method"].text)
-    return Conflict("privatise", text, reason, [(way, new)])
+def loss_of(now: Experiment, key: str, lost: Problem, new: Experiment) -> Conflict:
+    """A choice has no place for something that it does not name, which the way out gives up."""
+    path, choice = lost.paths[-1], value_text(key, controls(new, None)[key])
+    if "." in path:
+        value = value_at(separate(now)[1], path)
+        other = f"{translate_label(path_label(now, path))} → {numerals(field_texts.brief(value))}"
+    elif path in own_slots(now):
+        other = controls(now, None)["method"].text
+    else:
+        other = translate_label(label_of(getattr(now, path)))
+    text = translate("{choice} cannot be combined with {other}.", choice=choice, other=other)
+    return Conflict(key, text, str(lost), [(translate("Keep {kept}, remove {old}", kept=choice, old=other), new)])
 
 
 def pretraining_conflict(now: Experiment, warm: Experiment | None, problems: Sequence[Problem],

@@ -3,30 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, cast
+from typing import Any
 
 from ....core.errors import BadInput
 from ....core.language import translate
-from ....core.spec.problem import Problem
-from ....core.spec.sharing import in_setting, setting_of
-from ....experiments.conflicts import resolutions
-from ....experiments.experiment import Experiment
+from ....core.spec.problem import Problem, problems_of
+from ....experiments.editing import edit
+from ....experiments.experiment import Experiment, Unchecked
 from ....experiments.incompatibilities import misfits
-from ....experiments.methods.swap import METHOD, swap
-from ....experiments.privacy_choice import with_dp_sgd
-from ....parts.local.base import Local
-from .choices import Choice
-from .conflict import Conflict, conflict_of, loss_of, method_conflict, parties, pretraining_conflict
+from ....experiments.methods.swap import METHOD
+from .conflict import Conflict, conflict_of, loss_of, parties, pretraining_conflict
 from .derivation import Choices, Refusal
-from .first_screen import choice_of, waiting_values
+from .first_screen import choice_of
 from .main_controls import CONTROLS
-from .menu_changes import changes_for
 from .menu_entries import entry_of
-from .privacy_questions import DP_SGD_LABELS
 from .settings import Settings
-from .trial import USUAL, tried
+from .trial import Changes, lost_codec, tried, unchecked
 from .verdict import awaits_download, is_light, lacks_pretraining
-from .ways_out import unchecked
 
 
 class Conflicts:
@@ -97,7 +90,8 @@ class Conflicts:
     def _runs(self, e: Experiment) -> bool:
         """Whether an experiment keeps the fixed settings and can run, once its dependent settings have followed."""
         try:
-            return e.changed(**self._settings.fixed) == e and not self._settings.adjusted(e)[1].problems
+            is_possible = not awaits_download(e) and e.changed(**self._settings.fixed) == e
+            return is_possible and not self._settings.adjusted(e)[1].problems
         except BadInput:
             return False
 
@@ -110,25 +104,23 @@ class Conflicts:
                 return pretraining_conflict(now, warm, problems, self._runs)
             return conflict_of(now, problems, self._cause or "", self._runs)
         changes, reason = settings.waiting[key]
-        if key == "privatise" and (plain := self._without_method(now)):
-            return method_conflict(now, plain, reason)
-        if (wanted := unchecked(now, changes)) is None:
-            return Conflict(key, reason, reason, [])
-        lost = swap(now, changes).lost if key == METHOD else ()
-        if lost and not misfits(wanted) and self._runs(wanted.changed()):
-            return loss_of(now, wanted.changed(), lost)
-        known = () if METHOD in changes else resolutions(now, changes)
-        problems = tuple(misfits(wanted)) or (Problem.of(reason),)
-        return conflict_of(wanted, problems, key, lambda e: e != now and self._runs(e), known)
+        if wanted := unchecked(now, changes):
+            if not misfits(wanted) and (lost := lost_codec(now, wanted)):
+                return loss_of(now, key, lost, wanted.changed())
+            problems = tuple(misfits(wanted)) or (Problem.of(reason),)
+            return conflict_of(wanted, problems, key, lambda e: e != now and self._runs(e))
+        return self._loss(key, changes) or Conflict(key, reason, reason, [])
 
-    def _without_method(self, now: Experiment) -> Experiment | None:
-        """FedAvg with the DP-SGD that waits, if it is the method's own local training that rules it out."""
-        waiting = waiting_values(self._settings)
-        if in_setting(now.local) or waiting.get("privatise") not in DP_SGD_LABELS:
-            return None
-        local = with_dp_sgd(cast(Local, setting_of(now.local, USUAL.local)), epsilon=waiting["epsilon"])
-        kept = {"fairness": now.fairness, "aggregate": now.aggregate}
-        new = tried(now, {METHOD: USUAL.method, "local": local, "privatise": None} | kept, self._settings.fixed)[0]
-        if new and (sharing := changes_for(Choice("privatise", (waiting["privatise"], None)), new, {})):
-            new = tried(new, sharing, self._settings.fixed)[0]
-        return new if new and self._runs(new) else None
+    def _loss(self, key: str, changes: Changes) -> Conflict | None:
+        """The conflict of a choice that cannot keep a value or a part, and the experiment without those."""
+        now = self._settings.choices.experiment
+        try:
+            edit(now, changes, Unchecked)
+        except BadInput as error:
+            lost = problems_of(error)
+            fixes = {path: value for problem in lost for fix in problem.changes[:1] for path, value in fix.items()}
+            if wanted := unchecked(now, changes | fixes):
+                if misfits(wanted) or not self._runs(wanted.changed()):
+                    return conflict_of(wanted, misfits(wanted) or lost, key, lambda e: e != now and self._runs(e))
+                return loss_of(now, key, lost[0], wanted.changed())
+        return None

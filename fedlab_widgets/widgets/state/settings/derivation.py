@@ -13,14 +13,14 @@ from typing import Any, NamedTuple
 
 from ....core.spec.part import Part
 from ....core.spec.sharing import in_setting
+from ....experiments.editing import SHARED_SLOTS
 from ....experiments.experiment import Experiment
-from ....experiments.methods.algorithm import SHARED_SLOTS
 from ....experiments.paths import value_at
 from . import client_roles
 from .choices import Choice
 from .main_controls import controls
 from .privacy_questions import ANSWERS
-from .trial import Changes, slot_of, tried
+from .trial import Changes, lost_codec, slot_of, tried
 
 SETTING_PARTS, SETTING_FIELDS, METHOD_PARTS, FIELDS = "setting parts", "setting fields", "method parts", "fields"
 COVERED_FIELDS = "covered fields"
@@ -206,6 +206,8 @@ def _derived(start: Experiment, choices: Sequence[Choice], fixed: Mapping[str, A
             e, refusal = together, None
             continue
         new, reason = tried(e, changes, fixed)
+        if new and stage in ("encode", "privatise") and (lost := lost_codec(e, new)):
+            new, reason = None, lost
         e = new or e
         if new is None:
             refusal = Refusal(refusal.changes | changes, refusal.reason) if refusal else Refusal(changes, reason)

@@ -7,8 +7,7 @@ from typing import Any
 
 from ....core.errors import BadInput
 from ....core.spec.auto import AUTO
-from ....experiments import editing
-from ....experiments.methods.algorithm import SHARED_SLOTS
+from ....core.spec.problem import Problem
 from ....experiments.paths import value_at
 from ....parts.task.base import Task
 from ....parts.task.benchmarks.downloadable import Downloadable
@@ -20,11 +19,8 @@ from .main_controls import CONTROLS, FILE
 from .privacy_questions import ANSWERS, answers_of
 from .settings import Settings
 from .side_effects import also_changed
-from .trial import Changes
+from .trial import Changes, unchecked
 from .typed_values import answer_choice, choice_for, epsilon_of, privacy_choice
-from .ways_out import unchecked
-
-EDITED_SLOTS = (*SHARED_SLOTS, "encode")  # in which a choice may displace the method
 
 
 def choose(settings: Settings, key: str, value: Any) -> str:
@@ -49,9 +45,7 @@ def choose(settings: Settings, key: str, value: Any) -> str:
             _answer(settings, key, value)
         else:
             _make(settings, choice_of(settings, key, value), key)
-        after, chosen = settings.experiment, settings.choices.experiment
-        removed = "" if key == "method" else editing.removal(before, dict.fromkeys(EDITED_SLOTS), chosen)
-        return f"{also_changed(key, before, chosen, after)} {removed}".strip()
+        return also_changed(key, before, settings.choices.experiment, settings.experiment)
 
 
 def outcome(settings: Settings, key: str, value: Any) -> Settings:
@@ -142,7 +136,9 @@ def _answer(settings: Settings, key: str, answer: Any) -> None:
 def _make(settings: Settings, choice: Choice, key: str) -> None:
     at = key if choice.is_edit else choice.key
     if refusal := settings.make([choice], at, is_followed=True):
-        is_valid_alone = key in CONTROLS and unchecked(settings.experiment, refusal.changes) is not None
+        is_valid_alone = key in CONTROLS and bool(
+            Problem.of(refusal.reason).changes or unchecked(settings.experiment, refusal.changes)
+        )
         if key == "rounds" or not is_valid_alone:
             raise BadInput(refusal.reason)
         settings.make([choice], at, waits=True)

@@ -13,7 +13,7 @@ from ....core.spec.part import Part, built_in_name
 from ....experiments.experiment import Experiment
 from ....experiments.labels import EXAMPLES, method_label
 from ....experiments.methods.identity import label_of_parts
-from ....experiments.paths import value_at, within
+from ....experiments.paths import clients_path, value_at, within
 from ....experiments.remedies import remedies
 from ....parts.partition.base import Partition
 from ....parts.schedule.base import Sampler
@@ -100,14 +100,6 @@ def _malicious_share(e: Experiment, clients: int | None) -> float | None:
         return e.attack.malicious
     count = e.attack.malicious_count if e.attack.malicious is None else len(e.attack.malicious)
     return count / clients if clients else None
-
-
-def clients_path(partition: Part, at: str = "partition") -> str:
-    """The path of the number of clients; empty if the data determine it."""
-    if "clients" in type(partition).model_fields:
-        return f"{at}.clients"
-    inner = getattr(partition, "of", None)
-    return clients_path(inner, f"{at}.of") if isinstance(inner, Part) else ""
 
 
 def privacy_part(e: Experiment) -> tuple[str, Part | None]:

@@ -1,9 +1,8 @@
-"""The changes that an entry of the Method menu makes. The other menus keep their entries, unless it has its own."""
+"""The changes that an entry of the Method menu makes. What the former entry has set in the setting leaves."""
 
 from __future__ import annotations
 
 from ....core.spec.auto import as_written
-from ....core.spec.part import Part
 from ....core.spec.spec_text import non_default_fields
 from ....experiments.editing import replace
 from ....experiments.experiment import Experiment, Unchecked
@@ -13,13 +12,11 @@ from ....experiments.methods.recipes import has_recipe, is_adapter_recipe, is_me
 from ....experiments.methods.swap import METHOD, separate
 from ....experiments.paths import has_path, value_at
 from ....experiments.recipes import BOOK
-from ....experiments.remedies import remedies
 from ....experiments.supplied import supplied_in
 from ...kit.field_types import begun
 from .main_controls import privacy_part, target_epsilon
-from .trial import Changes, slot_of
+from .trial import Changes, unchecked
 from .user_code import OWN
-from .ways_out import unchecked
 
 TERMS = ("delta", "unit", "secret_noise")  # of a guarantee, besides ε
 
@@ -42,10 +39,7 @@ def method_changes(e: Experiment, name: str) -> Changes:
         changes |= recipe_changes(bare, name) if name in BOOK else {METHOD: name}
     if supplied_in(bare.net) and not supplied_in(changes.get("net", bare.net)):
         del changes["net"]  # the user's model is never discarded; a method that needs another one waits
-    if name in BOOK and is_scenario(name) or isinstance(changes[METHOD], str):
-        return changes
-    taken = {*changes[METHOD].parts, *map(slot_of, changes)}
-    return {slot: part for slot, part in _other_menus(e).items() if slot not in taken} | changes
+    return changes
 
 
 def kept_guarantee(e: Experiment, changes: Changes) -> Changes:
@@ -73,17 +67,3 @@ def _without_former_recipe(e: Experiment, setting: Experiment) -> Changes:
     if is_adapter_recipe(e.name) and "of" in dict(setting.net):
         changes["net"] = without_recipe(e, e.name).get("net", setting.net)  # its model may be new
     return changes
-
-
-def _other_menus(e: Experiment) -> dict[str, Part | tuple[Part, ...]]:
-    """The aggregator, compression and mitigations that stand beside the method, by slot."""
-    own = dict(as_method(e.method).defined())
-    if is_method(e.name):
-        own |= separate(BOOK[e.name].experiment)[0]
-    parts = separate(e)[0]
-    slots = parts.keys() & {"aggregate", "encode", *map(slot_of, remedies(e))}
-    return {slot: getattr(e, slot) for slot in slots if _classes(parts[slot]) != _classes(own.get(slot))}
-
-
-def _classes(value: object) -> list[type]:
-    return [*map(type, value if isinstance(value, tuple) else [value])]

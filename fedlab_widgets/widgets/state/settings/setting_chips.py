@@ -18,13 +18,13 @@ from ....experiments.editing import replace
 from ....experiments.experiment import Experiment
 from ....experiments.labels.setting_texts import setting_text
 from ....experiments.methods.identity import with_method
-from ....experiments.paths import value_at
+from ....experiments.paths import clients_path, value_at
 from ....experiments.remedies import remedies
 from ....experiments.supplied import hidden_fields
 from ....parts.aggregate.mean import BOUNDED_MEAN
 from ....parts.local.base import Local
 from ...kit import field_texts
-from .main_controls import clients_path, parameter_control, privacy_part
+from .main_controls import parameter_control, privacy_part
 from .privacy_questions import answers_of
 from .trial import USUAL
 

@@ -9,7 +9,7 @@ from ....core.errors import BadInput
 from ....core.spec.part import Part
 from ....core.spec.problem import Problem, problems_of
 from ....experiments.editing import edit
-from ....experiments.experiment import Experiment
+from ....experiments.experiment import Experiment, Unchecked
 from ....experiments.methods.identity import USUAL as USUAL
 from ....experiments.paths import value_at
 from ....experiments.supplied import supplied_in
@@ -37,9 +37,25 @@ def tried(e: Experiment, changes: Changes, fixed: Mapping[str, Any]) -> tuple[Ex
     try:
         return edit(e, following(e, changes) | changes | dict(fixed)), ""
     except BadInput as error:
-        return None, Problem(str(error), paths=problems_of(error)[0].paths)
+        first = problems_of(error)[0]
+        return None, Problem(str(error), paths=first.paths, changes=first.changes)
     except Exception as error:  # noqa: BLE001   the validator of a user's part may raise anything
         return None, f"{', '.join(changes)} cannot be set: {type(error).__name__}: {error}"
+
+
+def unchecked(e: Experiment, changes: Changes) -> Experiment | None:
+    """The experiment with changes that need not fit together; None if a value is invalid, or cannot be kept."""
+    try:
+        return edit(e, changes, Unchecked)
+    except Exception:  # noqa: BLE001   the validator of a user's part may raise anything
+        return None
+
+
+def lost_codec(e: Experiment, new: Experiment) -> Problem | None:
+    """Secure aggregation and compression have a menu each but share a slot, so neither may replace the other."""
+    if e.encode.sums == new.encode.sums or USUAL.encode in (e.encode, new.encode):
+        return None
+    return Problem(f"{new.encode._title} cannot be combined with {e.encode._title}", "remove one of them", "encode")
 
 
 def slot_of(path: str) -> str:
