@@ -57,7 +57,7 @@ class Design:
         privacy_path, mechanism, plain = _mechanism(e)
         levels = _levels(epsilons, mechanism)
         privacy = {NO_PRIVACY: plain} | {name: _at_epsilon(mechanism, epsilon) for name, epsilon in levels.items()}
-        e = _evaluated_once(e.changed(**{privacy_path: plain}))
+        e = _evaluated_once(e.changed(**{privacy_path: plain, "privatise": None}))
         criterion = _criterion(e, gap)
         plan = ready(e, None, device)[0]
         _check_data(plan, criterion)

@@ -3,10 +3,17 @@
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.experiments.conflicts import resolutions
+from fedlab_widgets.experiments import conflicts
+from fedlab_widgets.experiments.editing import edit
+from fedlab_widgets.experiments.experiment import Unchecked
 
 CENTRAL = {"part": "central_dp", "epsilon": 2.0, "noise_multiplier": None, "clip": 0.5}
 PRIVATE = fl.Experiment(privatise=CENTRAL, aggregate=fl.Mean(weights="uniform", denominator="expected"))
+
+
+def resolutions(start, changes):
+    wanted = edit(start, changes, Unchecked)
+    return [*conflicts.resolutions(wanted, wanted.problems())]
 
 
 @pytest.mark.parametrize(("start", "changes"), [
@@ -27,16 +34,9 @@ def test_krum_and_central_dp_in_any_order_keep_the_budget(start, changes):
     (PRIVATE.changed(local="adam"), {"aggregate": "krum"},
      ["Keep Krum, use DP-SGD", "Keep Central DP, use Mean", "Keep Krum, remove Central DP"]),
     (fl.Experiment(encode="secure_aggregation", attack="sign_flip"), {"aggregate": "median"},
-     ["Keep Secure aggregation, use Mean", "Keep Median, use Uncompressed"]),
+     ["Keep Secure aggregation, use Mean", "Keep Median, remove Secure aggregation"]),
     (fl.Experiment(aggregate="krum", fairness=["steer"]), {"privatise": CENTRAL},
      ["Keep Krum + PID steering, use DP-SGD", "Keep Central DP, remove Krum + PID steering",
       "Keep Krum + PID steering, remove Central DP"])])
 def test_other_conflicts(start, changes, labels):
     assert [way.label for way in resolutions(start, changes)] == labels
-
-
-@pytest.mark.parametrize("changes", [
-    {"aggregate": "krum"}, {"privatise": CENTRAL}, {"rounds": 0}, {"aggregate": "gossip"}, {"local.colour": 1},
-    {"aggregate": "krum", "privatise": CENTRAL | {"epsilon": -1}}])
-def test_what_is_no_conflict_has_no_resolutions(changes):
-    assert resolutions(fl.Experiment(), changes) == []

@@ -18,6 +18,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import beside
 from fedlab_widgets.core.events import Stopped
 from fedlab_widgets.core.spec.part import Part
+from fedlab_widgets.experiments.editing import METHOD_SLOTS
 from fedlab_widgets.experiments.supplied import is_supplied
 
 GENERATED = settings(deadline=None, derandomize=True, database=None, suppress_health_check=list(HealthCheck))
@@ -295,7 +296,7 @@ def test_generated_wrong_values_are_refused_by_the_name_of_their_field(refused, 
         if repr(chosen) not in bases:
             bases[repr(chosen)] = fl.Experiment().changed(**chosen)
         base = bases[repr(chosen)]
-        optional = path in ("attack", "personalise", "privatise")
+        optional = path in (*METHOD_SLOTS, "attack", "network", "privatise", "probe") or path.endswith(".correct")
         for value in wrong_values(annotation, marks, optional, count):
             text = refused(functools.partial(base.changed, **{path: value}), path.removesuffix(".0"))
             assert len(text) < 1000

@@ -3,8 +3,7 @@
 import copy
 import pickle
 import random
-import warnings
-from functools import cache
+from functools import cache, partial
 
 import pytest
 import torch
@@ -15,6 +14,7 @@ import fedlab_widgets as fl
 from fedlab_widgets import cli
 from fedlab_widgets.core.spec.auto import as_written
 from fedlab_widgets.core.spec.part import built_in_name
+from fedlab_widgets.experiments.editing import edit
 from fedlab_widgets.experiments.methods.algorithm import METHOD_SLOTS, as_method
 from fedlab_widgets.experiments.methods.identity import CHOSEN_SLOTS
 from fedlab_widgets.experiments.methods.named import NAMED
@@ -86,24 +86,23 @@ def random_edit(rng):
 
 
 def attempt(make, changes):
-    """The experiment, or None if it is refused, and the warnings."""
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("ignore")
-        warnings.simplefilter("always", UserWarning)
-        warnings.filterwarnings("ignore", ".* changes nothing")
-        try:
-            return make(**changes), [str(each.message) for each in caught]
-        except fl.BadInput:
-            return None, []
+    """The experiment, or None if it is refused."""
+    try:
+        return make(**changes)
+    except fl.BadInput:
+        return None
 
 
 def quietly(e, *edits):
-    """The result of several edits; None if one is refused or removes the method."""
+    """The result of several edits; None if one is refused."""
     for changes in edits:
-        e, notices = attempt(e.changed, changes)
-        if e is None or notices:
-            return None
+        e = e and attempt(partial(edit_with, e), changes)
     return e
+
+
+def edit_with(e, **changes):
+    """`changed`, which however refuses an optimiser that the experiment already has."""
+    return edit(e, changes)
 
 
 @cache
@@ -111,14 +110,14 @@ def steps(stride):
     """Each step of the walks, which begin at every `stride`-th method and recipe, the latter as a hand-written copy."""
     rng = random.Random(0)
     starts = [fl.Experiment(**as_written(entry.experiment)) for entry in [*BOOK.values()][::stride]]
-    starts += [attempt(fl.Experiment, {"method": method})[0] for method in METHODS[::stride]]
+    starts += [attempt(fl.Experiment, {"method": method}) for method in METHODS[::stride]]
     found = []
     for e in filter(None, starts):
         for _ in range(2):
             changes = random_edit(rng)
-            new, notices = attempt(e.changed, changes)
+            new = attempt(e.changed, changes)
             if new is not None:
-                found.append((e, changes, new, notices))
+                found.append((e, changes, new))
                 e = new
     assert len(found) > 280 // stride
     return found
@@ -133,13 +132,22 @@ def replaces_method(changes):
     return "method" in changes and bool(changes.keys() & {*METHOD_SLOTS} - {*CHOSEN_SLOTS})
 
 
+def removes_others(changes):
+    """A baseline omits parts, and `privatise=None` removes DP-SGD, so their place in the order matters."""
+    return isinstance(changes.get("method"), (fl.LocalOnly, fl.Centralised)) or changes.get("privatise", ...) is None
+
+
 @on_walks
 def test_an_edit_changes_only_what_it_names(stride):
-    for e, changes, new, _ in steps(stride):
+    for e, changes, new in steps(stride):
         before = separate(e)[1]
         allowed = {*changes, *(before.automatic if "task" in changes else ())}
         if slot_of(changes) not in ("schedule", "attack"):  # the others decide the width or the noise
             allowed |= {path for path in before.automatic if within(path, "local")}
+        if changes == {"privatise": None}:
+            allowed.add("local")
+        if isinstance(changes.get("method"), (fl.LocalOnly, fl.Centralised)):
+            allowed |= {"privatise", "encode", "aggregate", "attack", "probe"}
         if allowed & WORK:
             allowed |= WORK
         for path, _ in setting_differences(before, separate(new)[1]):
@@ -152,22 +160,12 @@ def test_an_edit_changes_only_what_it_names(stride):
 
 
 @on_walks
-def test_changing_the_setting_keeps_the_method_or_names_it_and_drops_its_name(stride):
-    # Edits that remove the method are too rare for a short walk to contain one.
-    start, edit = fl.Experiment(task=fl.Digits(), method=fl.FedNova()), {"local": fl.Adam()}
-    removals = 0
-    for e, changes, new, notices in [(start, edit, *attempt(start.changed, edit)), *steps(stride)]:
-        if slot_of(changes) in ("method", *METHOD_SLOTS):
-            continue
-        if notices:
-            removals += 1
-            assert as_method(e.method).label in notices[0]
-            assert new.method != e.method
-            assert new.name != e.name or e.name == "fedavg", (e, changes)
-        elif slot_of(changes) in changes:  # a dotted path may name a field of the method
+def test_changing_the_setting_keeps_the_method_and_the_privacy(stride):
+    for e, changes, new in steps(stride):
+        if slot_of(changes) in changes.keys() - {"method", "privatise", *METHOD_SLOTS}:
             assert new.method == e.method, (e, changes)
             assert new.name == e.name or defining(e.name), (e, changes)
-    assert removals
+            assert new.is_private >= e.is_private, (e, changes)
 
 
 @pytest.mark.parametrize("optimiser", [fl.SGD(lr=0.05, epochs=1), fl.Adam(), fl.PrivateSGD()], ids=repr)
@@ -175,8 +173,8 @@ def test_changing_the_setting_keeps_the_method_or_names_it_and_drops_its_name(st
 def test_a_new_optimiser_keeps_every_method_that_the_constructor_accepts_with_it(optimiser, stride):
     kept = 0
     for method in METHODS[::stride]:
-        before, _ = attempt(fl.Experiment, {"task": fl.Digits(), "method": method})
-        expected, _ = attempt(fl.Experiment, {"task": fl.Digits(), "method": method, "local": optimiser})
+        before = attempt(fl.Experiment, {"task": fl.Digits(), "method": method})
+        expected = attempt(fl.Experiment, {"task": fl.Digits(), "method": method, "local": optimiser})
         if before and expected and method not in (fl.KMeans(), fl.BoostedTrees()):  # these have no optimiser
             assert quietly(before, {"local": optimiser}) == expected, method
             kept += 1
@@ -191,7 +189,7 @@ def test_a_new_optimiser_keeps_every_method_that_the_constructor_accepts_with_it
         ("dp-fedavg", {"privatise": None}, "fedavg"),
         ("dp-fedavg", {"privatise": fl.CentralDP(epsilon=1)}, "dp-fedavg"),
         ("scaffold", {"local.correct": ()}, "fedavg"),
-        ("krum", {"aggregate": fl.TrimmedMean()}, "trimmed-mean"),
+        ("krum", {"aggregate": fl.TrimmedMean()}, "fedavg"),
     ],
 )
 def test_a_methods_name_goes_with_what_defines_it(name, changes, expected):
@@ -201,25 +199,19 @@ def test_a_methods_name_goes_with_what_defines_it(name, changes, expected):
 def test_a_method_that_is_taken_out_slot_by_slot_leaves_nothing_behind():
     plain = fl.Experiment(task=fl.Digits())
     slots = {slot: getattr(plain, slot) for slot in ("net", "local", "distribute", "encode", "aggregate")}
-    assert attempt(plain.changed(method=fl.IFCA()).changed, slots)[0] == plain
-
-
-def test_an_optimiser_that_was_meant_as_the_baseline_of_a_method_warns():
-    e = fl.Experiment(local=fl.FedLC())
-    with pytest.warns(UserWarning, match="FedLC"):
-        assert e.changed(local=fl.SGD()) == e
+    assert attempt(plain.changed(method=fl.IFCA()).changed, slots) == plain
 
 
 @on_walks
 def test_independent_edits_commute(stride):
     rng = random.Random(1)
     compared = 0
-    for e, first, _, _ in steps(stride)[::3]:
+    for e, first, _ in steps(stride)[::3]:
         second = random_edit(rng)
         if slot_of(first) == slot_of(second) or "method" in first | second and separate(e)[0].get("local"):
             continue  # the same slot, in which a dotted path may name a field of the method
         takes_method_apart = (first | second).keys() & METHOD_SLOTS & as_method(e.method).defined().keys()
-        if replaces_method(first | second) or takes_method_apart:
+        if replaces_method(first | second) or removes_others(first | second) or takes_method_apart:
             continue
         results = [quietly(e, first, second), quietly(e, second, first), quietly(e, first | second)]
         if None not in results[:2]:
@@ -238,7 +230,7 @@ def test_edits_in_any_order_equal_the_constructor(count):
     for _ in range(count):
         fields = {slot: rng.choice(values()[slot]) for slot in rng.sample(slots, 4)}
         edited = quietly(fl.Experiment(), *({slot: value} for slot, value in fields.items()))
-        if edited and not replaces_method(fields):
+        if edited and not replaces_method(fields) and not removes_others(fields):
             assert edited == fl.Experiment(**fields), fields
             compared += 1
     assert compared > 0.75 * count
@@ -249,25 +241,24 @@ def from_code(e):
     return scope["experiment"]
 
 
-@pytest.mark.filterwarnings("error")  # exported code must not rely on a recipe's former setting
 @on_walks
 def test_equal_experiments_behave_alike(stride):
-    for e, changes, new, notices in steps(stride)[::13]:
+    for e, changes, new in steps(stride)[::13]:
         twins = [fl.Experiment.from_json(e.to_json()), copy.deepcopy(e), fl.Experiment(**as_written(from_code(e)))]
         if e.task.name != "datasets":
             twins.append(pickle.loads(pickle.dumps(e)))
         for twin in twins:
             assert twin == e
-            assert attempt(twin.changed, changes) == (new, notices), (e, changes)
+            assert attempt(twin.changed, changes) == new, (e, changes)
         chosen = e.changed(**e.automatic)
         assert (chosen == e) is (not e.automatic)
 
 
 @on_walks
-def test_the_name_decides_nothing(stride):
-    for e, changes, new, _ in steps(stride)[::7]:
-        for name in ("mine", "krum", "ditto"):
-            renamed, _ = attempt(e.changed(name=name).changed, changes)
+def test_the_name_decides_only_what_leaves_with_the_method(stride):
+    for e, changes, new in steps(stride)[::7]:
+        for name in ("mine", "krum", "ditto") if "method" not in changes else ():
+            renamed = attempt(e.changed(name=name).changed, changes)
             assert renamed.changed(name=new.name) == new, (e, name, changes)
 
 
@@ -281,7 +272,7 @@ def test_the_name_decides_nothing_in_a_sweep():
 
 @on_walks
 def test_sweeps_and_the_lab_edit_alike(stride):
-    for e, changes, new, _ in steps(stride)[::3]:
+    for e, changes, new in steps(stride)[::3]:
         assert not (lab := Settings(e)).submit(changes) and lab.experiment == new, (e, changes)
         assert sweep_methods.changed(e, changes).changed(name=new.name) == new, (e, changes)
 

@@ -1,7 +1,6 @@
 """The demonstrations of the other recipes, in their own settings. Most are not tuned."""
 
 from ...core.spec.auto import as_written
-from ...parts.local.sgd import SGD
 from ...parts.net.mlp import MLP
 from ..recipes.book import BUILT_IN
 from ..standard_settings import SETTINGS
@@ -161,7 +160,7 @@ SAMPLED = {
 PRIVACY = [
     *demonstrate("dp-fedavg dp-fedavg-adaptive local-dp streaming-diloco-private", PRIVATE, NO_PRIVACY, SPENT),
     *demonstrate("distributed-dp", PRIVATE, {"No privacy": {"privatise": None, "encode": "fl.uncompressed"}}, SPENT),
-    *demonstrate("dp-sgd-local", PRIVATE, {"No privacy": {"local": SGD(lr=0.2, steps=20, batch=64)}}, SPENT),
+    *demonstrate("dp-sgd-local", PRIVATE, NO_PRIVACY, SPENT),
     *demonstrate(
         "dp-ftrl",
         "Correlated noise needs no random sampling of clients, and is at least as accurate.",

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import warnings
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property
@@ -100,6 +99,5 @@ def fingerprint(experiment: Experiment) -> str:
 def _derived(e: Experiment, changes: Changes) -> Experiment:
     """The method goes first, so that the other changes address the parts that replace its own."""
     if METHOD in changes:
-        with warnings.catch_warnings(action="ignore"):  # that the method's aggregator or codec is removed
-            e = e.changed(method=changes[METHOD])
+        e = e.changed(method=changes[METHOD])
     return e.changed(**{path: value for path, value in changes.items() if path != METHOD})

@@ -13,12 +13,12 @@ from typing import Any
 from ...core.spec.auto import with_computed
 from ...core.user_code.user_objects import implements
 from ...parts.aggregate.mean import BOUNDED_MEAN, Mean
-from ...parts.local.base import Local
 from ..editing import replace
 from ..experiment import Experiment, Unchecked
 from ..incompatibilities import misfits
+from ..labels import table
 from .algorithm import ADDITIONS, as_method
-from .identity import USUAL, core_method
+from .identity import CHOSEN_SLOTS, USUAL, core_method
 from .swap import name_for, separate
 
 CHOICE_SLOTS = (*sorted(ADDITIONS), "personalise")
@@ -83,10 +83,10 @@ def _defining_classes(e: Experiment) -> set[type]:
     from ..recipes import BOOK  # imports every part
     from .recipes import is_method
 
-    core = core_method(e).value
-    sources = [as_method(core).parts]
-    if isinstance(local := sources[0].get("local"), Local):
-        sources.append(as_method(local).parts)
+    core = core_method(e)
+    sources = [as_method(core.value).parts] if core.slots - {*CHOICE_SLOTS} else []
+    if e.local.is_whole_method:
+        sources.append(as_method(e.local).parts)
     if is_method(e.name):
         sources.append(separate(BOOK[e.name].experiment)[0])
     values = [value for parts in sources for value in parts.values()]
@@ -101,9 +101,12 @@ def _stands_alone(setting: Experiment, slot: str, part: Any) -> bool:
 
 def _beyond_name(e: Experiment, found: dict[str, Any]) -> dict[str, Any]:
     """Without those that were given inside the method, as in `FedProx(aggregate=Median())`, and so are in its name."""
-    for count in range(len(found), -1, -1) if e.name != USUAL.name else ():
+    if e.name in table("methods")["methods"]:
+        return found
+    for count in range(len(found), -1, -1):
         for slots in combinations(found, count):
             chosen = {slot: found[slot] for slot in slots}
             if name_for(as_method(_without(e, chosen).method)) == e.name:
                 return chosen
-    return found
+    # The user's own name tells nothing. A server optimiser or personalisation may be a named method, like FedAdam.
+    return {slot: part for slot, part in found.items() if slot in CHOSEN_SLOTS or not as_method(part).defined()}

@@ -72,12 +72,13 @@ def swap(e: Experiment, changes: Mapping[str, Any], hold: bool = True) -> Swap:
         changes: As `Experiment.changed` takes them. A method's parts among them are added to the new method.
         hold: False for an `fl.Method` that cannot train with the setting's optimiser, which is then lost.
     """
-    from .choices import chosen_parts, omitted_by_baseline  # which imports this module
+    from .choices import chosen_parts, omitted_by_baseline, own_parts  # which imports this module
 
+    chosen = chosen_parts(e) if METHOD in changes or own_parts(e) else {}   # alone, a codec may be FedPAQ
     method = _method_in(changes, e)
     whole = {path: value for path, value in changes.items() if "." not in path and path != METHOD}
     before = separate(e)[1]
-    setting = replace(before, chosen_parts(e) | dict(keeping_privacy(before, whole)), Unchecked)
+    setting = replace(before, chosen | dict(keeping_privacy(before, whole)), Unchecked)
     # A default that is asked for, as in `aggregate=fl.Mean()`, counts like any other part.
     asked = {slot: part for slot in METHOD_SLOTS if whole.get(slot) not in OFF
              and (part := getattr(setting, slot)) and part == getattr(before, slot) == DEFAULTS[slot]}
@@ -185,7 +186,7 @@ def has_default_name(e: Experiment) -> bool:
 
 def _method_in(changes: Mapping[str, Any], e: Experiment) -> Algorithm:
     """The method that the changes name, or the experiment's own with new values for paths such as "method.mu"."""
-    from .choices import without_choices
+    from .choices import own_parts, without_choices
     from .recipes import method_named
 
     if METHOD in changes:
@@ -193,7 +194,7 @@ def _method_in(changes: Mapping[str, Any], e: Experiment) -> Algorithm:
         if value in OFF:
             return named({})
         return method_named(value, e) if isinstance(value, str) else as_method(value)
-    method = without_choices(e).method
+    method = (without_choices(e) if own_parts(e) else e).method
     values = {path.partition(".")[2]: value for path, value in changes.items() if path.startswith(f"{METHOD}.")}
     given = {name: value for name, value in method if name in method.model_fields_set}
     return as_method(type(method)(**given | values))

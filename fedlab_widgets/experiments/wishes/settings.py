@@ -12,7 +12,7 @@ from typing import Any
 from pydantic.fields import FieldInfo
 
 from ...core.errors import BadInput
-from ...core.spec.auto import AUTO, AUTO_NAMES, auto_fields, auto_names
+from ...core.spec.auto import AUTO, AUTO_NAMES, auto_fields, auto_names, written_alike
 from ...core.spec.part import Part, Spec, catalogue, parts_in
 from ...core.spec.problem import problems_of
 from ...parts.aggregate.mean import BOUNDED_MEAN
@@ -36,6 +36,7 @@ NEEDED = "the other settings need it"
 USUAL = {slot: draft(value) for slot, value in Experiment()}
 # What a new part takes over from the one before it, by its path.
 KEPT = {"partition": ("clients",), "attack": ("malicious", "malicious_count")}
+STAYING = ("local", "encode", "attack", "privatise")   # no recipe replaces what the user has chosen there
 CLIENT_LEVEL = re.compile(r"central|(client|user).level", re.IGNORECASE)
 
 
@@ -308,7 +309,9 @@ class Settings:
         mean = {f"aggregate.{name}": value for name, value in BOUNDED_MEAN.items()}
         yield {path: value for path, value in mean.items() if path not in self.asked}
         free = [slot for slot in USUAL if slot != "name" and slot not in {path.split(".")[0] for path in self.asked}]
-        chosen = [*chosen_parts(self.start), *(["attack"] if self.start.attack else [])]
+        setting, usual = separate(self.start)[1], Experiment()
+        chosen = [*chosen_parts(self.start),
+                  *(slot for slot in STAYING if not written_alike(getattr(setting, slot), getattr(usual, slot)))]
         free = [slot for slot in free if slot not in chosen and not supplied_in(getattr(self.start, slot))]
         if self.start.net.cached_backbone:   # a recipe's model could not read its photos or texts
             free = [slot for slot in free if slot != "net"]
@@ -318,7 +321,6 @@ class Settings:
                 yield {slot: getattr(recipe.bare, slot) for slot in free}
             yield {slot: getattr(recipe.experiment, slot) for slot in free}
             return
-        free = [slot for slot in free if slot != "privatise" or self.fields[slot] is None]   # never less privacy
         for recipe in BOOK.values():
             if {*self.chosen} & {*map(type, parts_in(recipe.experiment))}:
                 yield {slot: getattr(recipe.experiment, slot) for slot in free}

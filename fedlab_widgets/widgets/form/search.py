@@ -181,6 +181,7 @@ class Search(anywidget.AnyWidget):
     def _apply(self, found: Wish, before: Choices, current: Experiment) -> str:
         """Put a result into the form, which must still show `current`. Undo goes back to `before`."""
         from ...experiments.wishes.wish import EXAMPLE
+        from ..state.settings.side_effects import also_changed
 
         self._check_unlocked()
         settings, new, notes = self.settings, found.experiment, [*found.notes]
@@ -189,17 +190,19 @@ class Search(anywidget.AnyWidget):
             raise BadInput(translate("This lab keeps these settings fixed: {settings}.", settings=", ".join(fixed)))
         if found.changes and not new.task.at_sites:
             with cpu_only():
-                ready(new, None, "cpu")   # refuses what only the data can tell
+                ready(settings.adjusted(new)[0], None, "cpu")   # refuses what only the data can tell
         with settings.mutex:
             if settings.is_locked or self.settings.experiment != current:
                 raise BadInput(translate("The settings changed in the meantime. Press Enter again."))
             if found.changes:
-                settings.assign(new)
+                settings.request(new)
             device, moved = self._move(found.device, notes)
             baseline, compared = self._compare_with(found.baseline, notes)
             moved += compared
             self._before, self.undoable = (before, device, baseline), bool(found.changes or moved)
         now = settings.experiment
+        if found.changes and (also := also_changed("name", new, new, now)):
+            notes.append(also)
         self._offer({label: partial(self._apply, wish, before, now) for label, wish in found.choices})
         if new.privatise != before.experiment.privatise and (advice := more_clients(new)):
             notes.append(f"{advice[0]}.")

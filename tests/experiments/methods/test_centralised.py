@@ -70,7 +70,9 @@ def test_pooled_training_keeps_the_schedule_of_a_method(tmp_path):
 @pytest.mark.parametrize("mechanism", [fl.CentralDP(), fl.LocalDP(), fl.CorrelatedNoise(mechanism="tree")], ids=repr)
 def test_a_mechanism_for_updates_says_that_it_does_not_protect_pooled_training(mechanism, tmp_path):
     federated = fl.Experiment(task=fl.Digits(), rounds=1, privatise=mechanism)
-    run = fl.run(federated.changed(method=fl.Centralised()), tmp_path / "run", progress=False)
+    run = fl.run(
+        federated.changed(method=fl.Centralised()).changed(privatise=mechanism), tmp_path / "run", progress=False
+    )
     assert run.reported["epsilon"] == float("inf")
     assert fl.privacy_guarantees(fl.open_run(run.path))[0].caveat_kinds == (WITHOUT_NOISE,)
     assert fl.privacy_guarantees(federated)[0].caveat_kinds == ()

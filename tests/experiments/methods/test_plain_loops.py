@@ -78,7 +78,7 @@ CODECS = {"top-k", "float16", "secure"}
 MOMENTUM = {"momentum", "momentum and decay", "kept momentum"}
 REFUSED = {
     "SCAFFOLD": ADAM | {"kept momentum"}, "FedNova": ADAM | {"kept momentum"} | CODECS, "MOON": DP, "FedSAM": DP,
-    "FedExP": {"secure"}, "LocalOnly": {"secure"}, "FedRep": DP, "FedBN": DP, "FedProto": DP | {"secure"},
+    "FedExP": {"secure"}, "FedRep": DP, "FedBN": DP, "FedProto": DP | {"secure"},
     "IFCA": DP | CODECS, "QFedAvg": ADAM | DP | {"secure"}, "FairFed": DP, "FedFB": DP, "FedPAQ": CODECS,
     "FedBuff": {"secure", "sampling"}, "HeteroFL": DP | CODECS, "FjORD": DP | CODECS, "FedALA": DP,
     "FedDF": {"secure"}, "FedLC": DP, "FedRoD": DP, "PerFedAvg": DP, "PFedMe": DP | ADAM | MOMENTUM,
@@ -86,7 +86,7 @@ REFUSED = {
 # Under DP-SGD these run with noised statistics instead, which tests/parts/fairness checks.
 NOISED_STATISTICS = {"QFedAvg", "FairFed", "FedFB"}
 # These send no update that a codec could compress, and a warning says so.
-NO_EFFECT = {"LocalOnly": CODECS, "FedProto": CODECS}
+NO_EFFECT = {"FedProto": CODECS}
 
 
 class UsersModel(nn.Module):
@@ -210,8 +210,8 @@ def check_alone(name, setting):
     moved = (expected - on_plain_sgd(name)).abs().max() > 100 * TOLERANCE
     warned = any(isinstance(note, fl.Problem) and {"encode": fl.Uncompressed()} in note.changes for note in plan.notes)
     assert warned == (setting in NO_EFFECT.get(name, ())), setting
-    unprotected = name == "LocalOnly" and setting == "dp-sgd"   # it sends nothing, so it takes plain steps
-    assert moved == (not warned and not unprotected), setting
+    is_omitted = name == "LocalOnly" and setting in ("dp-sgd", *CODECS)   # it sends nothing, and takes plain steps
+    assert moved == (not warned and not is_omitted), setting
 
 
 def test_every_named_method_has_a_plain_loop():
@@ -258,7 +258,7 @@ def test_a_method_refuses_the_settings_that_it_cannot_keep(name):
 @pytest.mark.slow
 @pytest.mark.parametrize("name, setting", [
     *(("FedAvg", setting) for setting in SETTINGS if setting not in COMBINED_ONLY),
-    ("LocalOnly", "top-k"), ("LocalOnly", "dp-sgd"), ("FedProto", "top-k")])
+    ("LocalOnly", "dp-sgd"), ("FedProto", "top-k")])
 def test_a_single_setting_moves_the_result_or_is_warned_about(name, setting):
     check_alone(name, setting)
 

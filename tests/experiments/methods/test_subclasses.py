@@ -86,15 +86,16 @@ def test_a_sweep_names_it_and_marks_what_it_runs_without():
         def before(self, server):
             raise AssertionError
 
-    with pytest.warns(UserWarning, match="Buffered"):
-        results = fl.sweep(setting(), {"method": [fl.FedAvg(), shrinking(fl.FedAvg)(), OwnLoop(), Buffered(size=2)]},
-                           seeds=1, workers=1)
-    assert results.data.method.tolist() == ["FedAvg", "Shrinking", "OwnLoop", "Buffered"]
-    assert "correct" in results.marks["OwnLoop"] and "hooks" in results.marks["Buffered"] and len(results.marks) == 2
+    with pytest.raises(fl.BadInput, match="Buffered"):
+        fl.sweep(setting(), {"method": [fl.FedAvg(), Buffered(size=2)]}, seeds=1, workers=1)
+    with pytest.warns(UserWarning, match="OwnLoop"):
+        results = fl.sweep(setting(), {"method": [fl.FedAvg(), shrinking(fl.FedAvg)(), OwnLoop()]}, seeds=1, workers=1)
+    assert results.data.method.tolist() == ["FedAvg", "Shrinking", "OwnLoop"]
+    assert "correct" in results.marks["OwnLoop"] and len(results.marks) == 1
     assert results.data.loss[:3].tolist() == pytest.approx([results.data.loss[0]] * 3)
 
 
-def test_hooks_that_cannot_run_give_a_warning_and_the_parent():
+def test_hooks_that_cannot_run_are_refused(tmp_path):
     class Unsaved(shrinking(fl.FedProx)):
         def __init__(self):
             super().__init__()
@@ -108,8 +109,9 @@ def test_hooks_that_cannot_run_give_a_warning_and_the_parent():
             return len([*loader])
 
     for cls, local in ((Unsaved, fl.SGD()), (Private, fl.SGD()), (ReadsSamples, fl.PrivateSGD(noise_multiplier=1.0))):
-        with pytest.warns(UserWarning, match=cls.__name__):
-            assert setting(local=local, method=cls()) == setting(local=local, method=fl.FedProx())
+        with pytest.raises(fl.BadInput, match=cls.__name__):
+            fl.run(setting(local=local, method=cls()), tmp_path / "run", progress=False)
+        assert not (tmp_path / "run").exists()
 
 
 def test_a_reply_can_be_made_from_the_server():

@@ -135,7 +135,7 @@ def accuracy(plan, state):
     ("fedkseed", {"server": fl.ServerMomentum()}, "set server"),
     ("streaming-diloco", {"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=2))}, "Streaming"),
     ("heavy-hitters", {"aggregate": fl.Mean()}, "sum_by_item"),
-    ("private-bandits", {"net": fl.MLP()}, "linear_statistics"),
+    ("private-bandits", {"net": fl.MLP()}, "LinearStatistics"),
     ("one-byte", {"aggregate": fl.Mean()}, "Relayed"),
     ("frl", {"encode": fl.TopK()}, "nothing to encode"),
     ("frl", {"privatise": fl.CentralDP(), "aggregate": fl.Mean(weights="uniform", denominator="expected")},

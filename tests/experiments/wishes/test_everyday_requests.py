@@ -3,6 +3,8 @@
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.widgets.form.search import Search
+from fedlab_widgets.widgets.state.settings.settings import Settings
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:Check the result of the request")]
 
@@ -29,13 +31,13 @@ def ask(text, start=DEFAULT):
     "DP-SGD with epsilon 2": {"local": fl.PrivateSGD(epsilon=2)},
     "sample-level DP, epsilon 2": {"local": fl.PrivateSGD(epsilon=2)},
     "DP-SGD on 20 clients": {"local": fl.PrivateSGD(), "partition.clients": 20},
-    "use trimmed mean against 3 attackers": {"aggregate": fl.TrimmedMean(f=3), "attack": fl.SignFlip(malicious=0.3)},
-    "Krum, clients 1, 2 and 3 lie": {"aggregate": fl.Krum(f=3), "attack": fl.SignFlip(malicious=(1, 2, 3))},
+    "use trimmed mean against 3 attackers": {"aggregate": fl.TrimmedMean(), "attack": fl.SignFlip(malicious=0.3)},
+    "Krum, clients 1, 2 and 3 lie": {"aggregate": fl.Krum(), "attack": fl.SignFlip(malicious=(1, 2, 3))},
     "Krum with f=1, 3 attackers": {"aggregate": fl.Krum(f=1), "attack": fl.SignFlip(malicious=0.3)},
-    "Krum on 5 clients": {"aggregate": fl.Krum(f=1), "partition.clients": 5},
+    "Krum on 5 clients": {"aggregate": fl.Krum(), "partition.clients": 5},
     "Bulyan against 3 attackers": {"aggregate": fl.Bulyan(f=1),
                                    "attack": fl.SignFlip(malicious=0.3)},   # 10 allow no more
-    "Bulyan against 4 attackers, 20 clients": {"aggregate": fl.Bulyan(f=4), "attack": fl.SignFlip(malicious=0.2),
+    "Bulyan against 4 attackers, 20 clients": {"aggregate": fl.Bulyan(), "attack": fl.SignFlip(malicious=0.2),
                                                "partition.clients": 20},
 }.items())
 def test_it_is_understood(text, means):
@@ -79,8 +81,8 @@ def test_dp_sgd_keeps_the_data_and_the_optimiser_settings_and_its_recipe_does_no
     (["trimmed mean, 4 attackers", "no attack"], 2), (["trimmed mean with f=1", "3 attackers"], 1),
     (["trimmed mean with f=2, 3 attackers", "5 rounds"], 2), (["multi-krum against 3 attackers"], 3),
     (["krum, 100 clients, 30% attackers, 20 per round"], 6), (["krum, only clients 0-4"], 1)])
-def test_f_follows_unless_it_was_chosen(requests, f):
-    e = DEFAULT
+def test_f_follows_in_the_lab_unless_it_was_chosen(requests, f):
+    settings = Settings(DEFAULT)
     for text in requests:
-        e = ask(text, e).experiment
-    assert e.aggregate.f == f
+        Search(settings, print).ask(text)
+    assert settings.experiment.aggregate.f == f

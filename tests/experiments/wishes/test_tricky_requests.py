@@ -104,7 +104,7 @@ def test_what_is_read(start, text, means):
     ("own", "only adults", "task", fl.Adult()), ("private", "less private", "privatise.epsilon", 6),
     ("own", "austen, 3 rounds", "task", fl.Austen()), ("module", "logistic regression", "net", fl.Logistic()),
     ("private", "delta 0.01", "privatise.delta", 0.01), ("private", "should I turn off privacy?", "privatise", None),
-    ("dpsgd", "use adam", "local", fl.Adam()), ("dpsgd", "less noise", "local.noise_multiplier", 0.5),
+    ("dpsgd", "less noise", "local.noise_multiplier", 0.5),
     ("secure", "top-k", "encode", fl.TopK()), ("private", "less noise", "privatise.epsilon", 6)])
 def test_a_loss_waits_for_its_confirmation(start, text, path, value):
     found = ask(text, start)

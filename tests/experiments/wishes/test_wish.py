@@ -67,7 +67,8 @@ def test_a_method_does_not_take_the_privacy_away():
     assert fl.wish("fedadam", private).experiment.local == private.local
     with pytest.raises(fl.BadInput, match="DP-SGD"):
         fl.wish("fedkseed", private)
-    assert fl.wish("fedrep", private).experiment == private   # it waits for a confirmation
+    with pytest.raises(fl.BadInput, match="DP-SGD"):
+        fl.wish("fedrep", private)
 
 
 @pytest.mark.slow

@@ -15,6 +15,7 @@ from ....core.language import translate
 from ....core.spec.part import Part
 from ....core.user_code.user_objects import known, map_objects
 from ....experiments.experiment import Experiment
+from ....experiments.paths import differences, has_path, value_at
 from ....experiments.supplied import is_supplied, supplied_in
 from .choices import Choice
 from .derivation import Choices, Refusal, have_same_entries
@@ -146,6 +147,17 @@ class Settings(traitlets.HasTraits):
             self.last = ""
             explained = (each for each in self._explanations(e) if self._followed(each)[0] == e)
             self.restore(next(explained, None) or Choices(e, fixed=self.fixed))
+
+    def request(self, e: Experiment) -> None:
+        """Take the result of a request. Dependent settings follow it, as they follow the menus."""
+        with self.mutex:
+            self.last = ""
+            # A value that has only followed is no part of the request, and must follow again.
+            followed = {path[1:]: now for path, now in differences(self.choices.experiment, self.experiment, "")}
+            unchanged = [path for path, now in followed.items() if has_path(e, path) and value_at(e, path) == now]
+            chosen = e.changed(**{path: value_at(self.choices.experiment, path) for path in unchanged})
+            explained = (each for each in self._explanations(e) if each.experiment == chosen)
+            self.restore(replace(next(explained, None) or Choices(chosen, fixed=self.fixed), is_followed=True))
 
     def resolve(self, e: Experiment) -> None:
         """Take a way out of a conflict. What came with a replaced entry leaves, and dependent settings follow."""
