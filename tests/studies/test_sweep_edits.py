@@ -16,15 +16,6 @@ def test_a_sweep_without_axes_has_one_row_over_its_seeds(tmp_path):
     assert len(results.table()) == 1
 
 
-def test_an_optimiser_that_the_method_cannot_train_with_marks_its_row(tmp_path):
-    e = SETTING.changed(method=fl.SCAFFOLD())
-    with pytest.warns(UserWarning, match="SCAFFOLD"):
-        results = fl.sweep(e, {"local": [fl.SGD(lr=0.05), fl.Adam()]}, seeds=1, out=tmp_path, workers=1)
-    methods = [fl.open_run(tmp_path / folder).experiment.method for folder in results.data.folder]
-    assert methods == [fl.SCAFFOLD(), fl.FedAvg()]
-    assert [*results.marks] == ["adam"]
-
-
 @pytest.mark.parametrize("own", [fl.FedLC(), fl.SGD(correct=fl.Proximal())], ids=repr)
 def test_a_plain_optimiser_beside_a_method_on_one_axis_stays_plain(own):
     grid = Grid.of(SETTING.changed(local=own), {"local": {"own": own, "plain": fl.SGD()}})

@@ -74,7 +74,7 @@ def test_lost_secure_aggregation_is_refused():
 
 
 def test_a_row_may_ask_to_be_without_privacy():
-    plain = PRIVATE.changed(method=fl.FedLC(), local=BASE.local)
+    plain = PRIVATE.changed(method=fl.FedLC(), local=BASE.local, privatise=None)
     assert [*marks(PRIVATE, {"DP": fl.FedAvg(), "Plain": plain})] == ["Plain"]
 
 

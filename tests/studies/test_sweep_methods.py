@@ -25,34 +25,34 @@ class MySGD(fl.SGD):
 
 
 class MyServer(fl.ServerSGD):
-    name = "my_server"
+    pass
 
 
 OWN_METHODS = {
     "local": {"local": MySGD(lr=0.3, batch=16)}, "correct": {"local.correct": fl.Proximal(mu=1)},
     "built-in local": {"local": fl.HeadThenBody(lr=0.3, batch=16), "distribute": fl.LocalLayers(layers=("1.*",))},
-    "server": {"server": MyServer()}, "server step": {"server.lr": 2.0}, "aggregate": {"aggregate": fl.Median()},
-    "function": {"aggregate": lambda updates, weights: updates[0]}, "encode": {"encode": fl.TopK()},
-    "personalise": {"personalise": fl.FineTune()}, "fairness": {"fairness": fl.PropFair()},
+    "server": {"method": MyServer()}, "aggregate": {"method": fl.Median()},
+    "function": {"method": lambda updates, weights: updates[0]}, "encode": {"method": fl.TopK()},
+    "personalise": {"method": fl.FineTune()}, "fairness": {"method": fl.PropFair()},
     "gossip": {"aggregate": fl.Gossip(topology=fl.Ring()), "distribute": fl.OwnModels()},
     "schedule": {"schedule": fl.Election(size=2, spread=0)}}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("own, name", [
-    ("local", "fedavg"), ("correct", "mine"), ("built-in local", "fedadam"), ("server", "fedavg"),
-    ("server step", "mine"), ("aggregate", "fedadam"), ("function", "fedavg"), ("encode", "mine"),
-    ("personalise", "fedadam"), ("fairness", "fedavg"), ("gossip", "mine"), ("schedule", "fedadam")])
+    ("local", "fedavg"), ("correct", "mine"), ("built-in local", "fedadam"), ("server", None),
+    ("aggregate", None), ("function", None), ("encode", None),
+    ("personalise", None), ("fairness", None), ("gossip", "mine"), ("schedule", "fedadam")])
 def test_a_row_does_not_depend_on_the_method_of_the_experiment(own, name):
-    e = BASE.changed(name=name, **OWN_METHODS[own])
+    e = BASE.changed(**OWN_METHODS[own])
+    e = e.changed(name=name or e.name)
     for method in ("fedavg", "scaffold", "fedadam", "ditto", "fedper", "qsgd", "fedbuff"):
         assert changed(e, {"method": method}) == changed(BASE, {"method": method})
     assert changed(e, {"method": "fedavg"}) == BASE == baseline_of(e, "fedavg").changed(name="fedavg")
 
 
-def test_a_training_function_is_replaced_and_named_in_a_warning(tmp_path):
-    with pytest.warns(match="ours"):
-        grid = Grid.of(BASE.changed(local=ours), {"method": ["fedavg"], "local.lr": [0.3]}, out=tmp_path)
+def test_a_training_function_is_replaced(tmp_path):
+    grid = Grid.of(BASE.changed(local=ours), {"method": ["fedavg"], "local.lr": [0.3]}, out=tmp_path)
     assert [cell.local for cell in grid.cells.values()] == [fl.SGD(lr=0.3)]
 
 
@@ -78,8 +78,7 @@ def test_a_recipe_with_adamw_keeps_the_settings_optimiser(method, local):
 
 
 def test_a_part_stays_if_another_axis_varies_its_setting(tmp_path):
-    with pytest.warns(match="encode"):
-        grid = Grid.of(BASE.changed(encode=fl.TopK()), {"method": ["fedavg"], "encode.fraction": [0.5]}, out=tmp_path)
+    grid = Grid.of(BASE.changed(method=fl.TopK()), {"method": ["fedavg"], "encode.fraction": [0.5]}, out=tmp_path)
     assert [cell.encode for cell in grid.cells.values()] == [fl.TopK(fraction=0.5)]
 
 

@@ -70,9 +70,8 @@ def swept(methods, out, **options):
      {"local": Shrink(mu=0.2, lr=0.3, epochs=2, batch=128), "aggregate": fl.Median()}, None),
     (BASE.changed(local=Shrink(), seed=7), {"local": Shrink()}, "Shrink"),
     (BASE.changed(aggregate="median", name="Mine"), {"aggregate": fl.Median()}, "Mine")])
-@pytest.mark.filterwarnings("ignore:each row")
 def test_a_row_is_fedavg_with_the_users_changes(value, changes, name):
-    for base in (BASE, BASE.changed(server=fl.ServerSGD(lr=2), encode=fl.TopK())):
+    for base in (BASE, BASE.changed(method=fl.FedAvgM(encode=fl.TopK()))):
         ((called,), cell), = grid([value], base).cells.items()
         assert cell.changed(name="fedavg") == BASE.changed(**changes)
         assert called == (name or called) and called not in ("FedAvg", "FedProx") and cell.name not in BOOK

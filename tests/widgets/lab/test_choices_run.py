@@ -135,8 +135,8 @@ def test_epochs_and_compression(screen):
     s = screen(DIGITS.changed(local=fl.SGD(steps=5)))
     assert s.shows("epochs") is None
     assert s.set(epochs=4, encode="top_k") == DIGITS.changed(local=fl.SGD(epochs=4), encode=fl.TopK())
-    assert s.set(privatise="secure_aggregation",
-                 encode="sign").encode.name == "secure_aggregation"   # read-only meanwhile
+    assert s.set(encode="uncompressed", privatise="secure_aggregation").encode.sums
+    assert s.set(encode="sign").encode.name == "secure_aggregation"   # read-only meanwhile
 
 
 def test_menus_open_with_few_entries_and_the_users_own(screen):

@@ -176,8 +176,8 @@ def test_a_click_changes_no_other_client(screen):
 def test_what_a_choice_also_changed_can_be_undone(screen):
     s = screen()
     before = s.set(aggregate="median")
-    assert s.set(method="krum").aggregate == fl.recipe("krum").aggregate
-    assert "Aggregator → Krum" in s.notice["text"] and s.press("Undo") == before
+    assert s.set(method="local-only").aggregate == fl.Mean()
+    assert "Aggregator → Mean" in s.notice["text"] and s.press("Undo") == before
 
 
 @pytest.mark.slow
@@ -194,7 +194,7 @@ def test_dp_sgd_comes_and_goes_beneath_the_method(screen, name):
 def test_a_way_out_that_gives_up_dp_sgd_says_so(screen):
     s = screen(fl.Experiment(task=fl.Digits(), partition=fl.IID(), local=fl.PrivateSGD()))
     assert s.set(method="fedlc").is_private and s.notice["kind"] == "conflict"
-    assert "DP-SGD" in s.notice["actions"][0] and not s.press(s.notice["actions"][0]).is_private
+    assert "DP-SGD" in s.notice["actions"][1] and not s.press(s.notice["actions"][1]).is_private
 
 
 @pytest.mark.slow
@@ -203,7 +203,7 @@ def test_a_way_out_that_gives_up_dp_sgd_says_so(screen):
 def test_a_method_that_cannot_keep_the_optimiser_waits_with_a_way_out(screen, local, method):
     s = screen(setting := fl.Experiment(task=fl.Digits(), partition=fl.IID(), local=local))
     assert s.set(method=method) == setting and s.notice["kind"] == "conflict"
-    assert s.press(s.notice["actions"][0]) == setting.changed(local=fl.SGD(), method=method)
+    assert s.press(s.notice["actions"][-2]) == setting.changed(local=fl.SGD(), method=method, privatise=None)
 
 
 @pytest.mark.slow

@@ -64,11 +64,35 @@ def test_any_two_choices_commute():
 
 
 @pytest.mark.slow
-def test_a_method_replaces_only_the_entry_that_it_defines():
-    settings = chosen(DIGITS, ("aggregate", "median"), ("encode", "top_k"), ("method", "krum"))
+def test_a_method_with_its_own_aggregator_waits_until_the_chosen_one_is_given_up():
+    settings = chosen(DIGITS, ("aggregate", "median"), ("encode", "top_k"))
+    choose(settings, "method", "krum")
+    assert settings.experiment.aggregate == fl.Median()
+    ((_, way),) = Conflicts(settings).find().ways_out
+    settings.resolve(way)
     assert (settings.experiment.aggregate.name, settings.experiment.encode) == ("krum", fl.TopK())
     choose(settings, "method", "fedavg")
-    assert settings.experiment == DIGITS.changed(encode=fl.TopK(), aggregate=fl.Median())
+    assert settings.experiment.encode == fl.TopK() and settings.experiment.aggregate.name != "krum"
+
+
+@pytest.mark.slow
+def test_secure_aggregation_waits_until_the_codec_is_given_up():
+    settings = chosen(DIGITS, ("encode", "top_k"))
+    choose(settings, "privatise", "secure_aggregation")
+    assert settings.experiment.encode == fl.TopK()
+    ((_, way),) = Conflicts(settings).find().ways_out
+    settings.resolve(way)
+    assert settings.experiment == DIGITS.changed(encode=fl.SecureAggregation())
+
+
+@pytest.mark.slow
+def test_what_a_baseline_omits_returns_with_the_next_method():
+    settings = chosen(DIGITS, ("privatise", "local_dp"), ("aggregate", "median"), ("encode", "top_k"))
+    before = settings.experiment
+    choose(settings, "method", "centralised")
+    assert settings.experiment.aggregate == fl.Mean() and not settings.experiment.is_private
+    choose(settings, "method", "fedavg")
+    assert settings.experiment == before
 
 
 @pytest.mark.slow
@@ -185,7 +209,7 @@ def test_a_method_announces_that_it_replaces_the_users_learning_rate():
 def test_a_way_out_for_a_method_does_not_make_its_parts_the_users_choices():
     settings = chosen(fl.Experiment(encode=fl.TopK()), ("privatise", "central_dp"))
     choose(settings, "method", "krum")
-    settings.resolve(next(e for _, e in Conflicts(settings).find().ways_out if e.name == "krum"))
+    settings.resolve(next(e for _, e in Conflicts(settings).find().ways_out if not e.is_private))
     assert settings.experiment.aggregate.name == "krum" and not settings.experiment.is_private
     choose(settings, "method", "fedavg")
     assert settings.experiment == fl.Experiment(encode=fl.TopK())
