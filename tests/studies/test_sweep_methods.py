@@ -44,8 +44,7 @@ OWN_METHODS = {
     ("aggregate", None), ("function", None), ("encode", None),
     ("personalise", None), ("fairness", None), ("gossip", "mine"), ("schedule", "fedadam")])
 def test_a_row_does_not_depend_on_the_method_of_the_experiment(own, name):
-    e = BASE.changed(**OWN_METHODS[own])
-    e = e.changed(name=name or e.name)
+    e = BASE.changed(**OWN_METHODS[own], **({"name": name} if name else {}))
     for method in ("fedavg", "scaffold", "fedadam", "ditto", "fedper", "qsgd", "fedbuff"):
         assert changed(e, {"method": method}) == changed(BASE, {"method": method})
     assert changed(e, {"method": "fedavg"}) == BASE == baseline_of(e, "fedavg").changed(name="fedavg")

@@ -81,13 +81,12 @@ def omitted_by_baseline(e: Experiment) -> dict[str, Any]:
 def _defining_classes(e: Experiment) -> set[type]:
     """Those of the parts that the named method, the user's own or the recipe brings."""
     from ..recipes import BOOK  # imports every part
-    from .recipes import is_method
 
     core = core_method(e)
     sources = [as_method(core.value).parts] if core.slots - {*CHOICE_SLOTS} else []
     if e.local.is_whole_method:
         sources.append(as_method(e.local).parts)
-    if is_method(e.name):
+    if e.name in BOOK:
         sources.append(separate(BOOK[e.name].experiment)[0])
     values = [value for parts in sources for value in parts.values()]
     return {type(part) for value in values for part in (value if isinstance(value, tuple) else [value])}

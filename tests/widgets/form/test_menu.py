@@ -180,7 +180,7 @@ def test_whatever_is_off_is_one_choice_elsewhere_away(name):
         found = host.beside(changes)
         return found and host.settings.tried(found[1])[0]
 
-    elsewhere = {slot: host_of(new) for slot in (*SLOTS, "probe", "net") if (new := with_default(slot))}
+    elsewhere = {slot: host_of(new) for slot in (*SLOTS, "probe", "net", "method") if (new := with_default(slot))}
     for slot in SLOTS:
         held = getattr(host.experiment, slot)
         values = {key: [*held, key] if isinstance(held, tuple) else key for key in catalogue(slot)

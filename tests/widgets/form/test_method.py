@@ -76,7 +76,7 @@ def test_a_defence_keeps_the_current_attack(name):
 def test_a_defence_is_tried_in_the_setting_of_the_attack():
     expected = fl.recipe("alie").changed(name="krum", aggregate=fl.recipe("krum").aggregate)
     assert picked(None, "alie", "krum") == picked(None, "alie", "bulyan", "krum") == expected
-    assert picked(None, "alie", "krum", "fedavg") == fl.recipe("alie").changed(name="fedavg")   # with its own defence
+    assert picked(None, "alie", "krum", "fedavg") == fl.recipe("alie").changed(method=fl.FedAvg())
     assert picked(ONE_ATTACKER, "backdoor").attack == fl.Backdoor()
 
 
@@ -106,9 +106,9 @@ def test_no_recipe_of_the_book_discards_own_data_or_model(own, name):
 
 def test_another_method_replaces_the_users_training_and_keeps_their_aggregator(own):
     setting = own.changed(method=fl.FedAvg())
-    assert picked(own, "krum") == setting.changed(name="krum", aggregate=fl.recipe("krum").aggregate)
+    assert picked(own, "krum") == own   # it waits, since it has an aggregator of its own
     assert picked(own, "ifca").net.of == own.net
-    assert picked(own, "fedprox", "krum", "ifca", "fedavg") == setting.changed(aggregate=own.aggregate)
+    assert picked(own, "fedprox", "krum", "ifca", "fedavg") == setting and setting.aggregate == own.aggregate
 
 
 @pytest.mark.parametrize("slot, label, other", [

@@ -72,7 +72,7 @@ def test_a_method_with_its_own_aggregator_waits_until_the_chosen_one_is_given_up
     settings.resolve(way)
     assert (settings.experiment.aggregate.name, settings.experiment.encode) == ("krum", fl.TopK())
     choose(settings, "method", "fedavg")
-    assert settings.experiment.encode == fl.TopK() and settings.experiment.aggregate.name != "krum"
+    assert settings.experiment == DIGITS.changed(encode=fl.TopK())
 
 
 @pytest.mark.slow

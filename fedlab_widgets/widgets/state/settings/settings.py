@@ -15,12 +15,13 @@ from ....core.language import translate
 from ....core.spec.part import Part
 from ....core.user_code.user_objects import known, map_objects
 from ....experiments.experiment import Experiment
+from ....experiments.methods.identity import CHOSEN_SLOTS
 from ....experiments.paths import differences, has_path, value_at
 from ....experiments.supplied import is_supplied, supplied_in
 from .choices import Choice
 from .derivation import Choices, Refusal, have_same_entries
 from .main_controls import PART_MENUS, controls
-from .trial import Changes, tried
+from .trial import USUAL, Changes, tried
 from .user_code import CODE_SLOTS, current_version, listed_version, menu_key, with_current_task
 
 if TYPE_CHECKING:
@@ -306,8 +307,10 @@ class Settings(traitlets.HasTraits):
         if "privatise" in values:
             values["privatise"] = values["privatise"], wanted["epsilon"].value
         entries = [Choice(key, value) for key, value in values.items()]
-        if "method" in values and len(entries) > 2:  # what the method brings is no choice, and must leave with it
-            yield from ([entries[0], other] for other in entries[1:])
+        if "method" in values:  # what the method brings is no choice, and must leave with it
+            usual = controls(USUAL, None)
+            given_up = [Choice(key, usual[key].value, is_covered=True) for key in values if key in CHOSEN_SLOTS]
+            yield from ([entries[0], other] for other in [*given_up, *entries[1:]])
         yield entries
         if e.name == self.experiment.name:
             for deep in (True, False):
