@@ -31,6 +31,7 @@ METHODS = [
     *(cls() for cls in NAMED),
     *(cls() for cls in fl.catalogue("local").values() if issubclass(cls, fl.Method) and built_in_name(cls)),
 ]
+BASELINES = (fl.LocalOnly, fl.Centralised)
 WORK = {"local.epochs", "local.steps"}  # one setting, in either unit
 OPTIMISERS = [fl.SGD(lr=0.05), fl.SGD(epochs=1), fl.SGD(momentum=0.5), fl.Adam(), fl.AdamW(), fl.PrivateSGD()]
 on_walks = pytest.mark.parametrize("stride", [8, pytest.param(1, marks=pytest.mark.release)])
@@ -134,7 +135,7 @@ def replaces_method(changes):
 
 def removes_others(changes):
     """A baseline omits parts, and `privatise=None` removes DP-SGD, so their place in the order matters."""
-    return isinstance(changes.get("method"), (fl.LocalOnly, fl.Centralised)) or changes.get("privatise", ...) is None
+    return isinstance(changes.get("method"), BASELINES) or changes.get("privatise", ...) is None
 
 
 @on_walks
@@ -146,7 +147,7 @@ def test_an_edit_changes_only_what_it_names(stride):
             allowed |= {path for path in before.automatic if within(path, "local")}
         if changes == {"privatise": None}:
             allowed.add("local")
-        if isinstance(changes.get("method"), (fl.LocalOnly, fl.Centralised)):
+        if isinstance(changes.get("method"), BASELINES):
             allowed |= {"privatise", "encode", "aggregate", "attack", "probe"}
         if allowed & WORK:
             allowed |= WORK
@@ -230,7 +231,9 @@ def test_edits_in_any_order_equal_the_constructor(count):
     for _ in range(count):
         fields = {slot: rng.choice(values()[slot]) for slot in rng.sample(slots, 4)}
         edited = quietly(fl.Experiment(), *({slot: value} for slot, value in fields.items()))
-        if edited and not replaces_method(fields) and not removes_others(fields):
+        if edited and "privatise" in fields and "local" in fields:  # in one call, the optimiser is meant literally
+            edited = edited.changed(local=fields["local"], privatise=fields["privatise"])
+        if edited and not replaces_method(fields) and not isinstance(fields.get("method"), BASELINES):
             assert edited == fl.Experiment(**fields), fields
             compared += 1
     assert compared > 0.75 * count

@@ -173,6 +173,8 @@ class Settings:
                 put(self.fields, self.inner(path, name), value, {})
         if before is not None:   # "FedProx with Adam" keeps the method, and any DP-SGD
             self._take(edit(before, {path: self.get(path)}, Unchecked))
+            if before.local.protected_unit and path == "local" and self._now() == before:
+                self.notes.append("An optimiser keeps DP-SGD. To remove it, write “no privacy”.")
         return path
 
     def _base_path(self) -> str:

@@ -70,6 +70,7 @@ class Wish:
     device: str | None = None
     choices: tuple[Choice, ...] = ()
     baseline: str | None = None
+    _stated: tuple[str, ...] = ()   # the paths that it sets, even to the value that they had
 
     def __repr__(self) -> str:
         lines = [f"{c.path}: {_brief(c.before)} → {_brief(c.after)}, {'for' if c.why[0] == '“' else 'as'} {c.why}"
@@ -247,7 +248,8 @@ def _finished(settings: Settings, unknown: tuple[str, ...] = (), skipped: tuple[
         if new.net != settings.start.net and untrained_base(new):
             notes += (translate("{choice} freezes an untrained model. Add “warm start”, or choose a pretrained one.",
                                 choice=part_label(type(new.net))),)
-        return Wish(new, changes, unknown, notes, skipped, settings.device, baseline=settings.baseline)
+        return Wish(new, changes, unknown, notes, skipped, settings.device, baseline=settings.baseline,
+                    _stated=tuple(settings.asked))
 
     try:
         return result(settings.finish())

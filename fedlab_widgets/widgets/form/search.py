@@ -195,7 +195,7 @@ class Search(anywidget.AnyWidget):
             if settings.is_locked or self.settings.experiment != current:
                 raise BadInput(translate("The settings changed in the meantime. Press Enter again."))
             if found.changes:
-                settings.request(new)
+                settings.request(new, found._stated)
             device, moved = self._move(found.device, notes)
             baseline, compared = self._compare_with(found.baseline, notes)
             moved += compared

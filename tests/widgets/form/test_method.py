@@ -107,7 +107,7 @@ def test_no_recipe_of_the_book_discards_own_data_or_model(own, name):
 def test_another_method_replaces_the_users_training_and_keeps_their_aggregator(own):
     setting = own.changed(method=fl.FedAvg())
     assert picked(own, "krum") == own   # it waits, since it has an aggregator of its own
-    assert picked(own, "ifca").net.of == own.net
+    assert picked(own.changed(aggregate=None), "ifca").net.of == own.net
     assert picked(own, "fedprox", "krum", "ifca", "fedavg") == setting and setting.aggregate == own.aggregate
 
 

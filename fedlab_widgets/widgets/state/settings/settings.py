@@ -149,8 +149,8 @@ class Settings(traitlets.HasTraits):
             explained = (each for each in self._explanations(e) if self._followed(each)[0] == e)
             self.restore(next(explained, None) or Choices(e, fixed=self.fixed))
 
-    def request(self, e: Experiment) -> None:
-        """Take the result of a request. Dependent settings follow it, as they follow the menus."""
+    def request(self, e: Experiment, stated: Sequence[str]) -> None:
+        """Take the result of a request. Dependent settings follow as for the menus, unless their paths are `stated`."""
         with self.mutex:
             self.last = ""
             # A value that has only followed is no part of the request, and must follow again.
@@ -159,6 +159,8 @@ class Settings(traitlets.HasTraits):
             chosen = e.changed(**{path: value_at(self.choices.experiment, path) for path in unchanged})
             explained = (each for each in self._explanations(e) if each.experiment == chosen)
             self.restore(replace(next(explained, None) or Choices(chosen, fixed=self.fixed), is_followed=True))
+            moved = {path[1:]: value for path, value in differences(self.experiment, e, "")}
+            self.submit({path: value for path, value in moved.items() if path in stated})
 
     def resolve(self, e: Experiment) -> None:
         """Take a way out of a conflict. What came with a replaced entry leaves, and dependent settings follow."""
