@@ -142,10 +142,12 @@ def _between(wanted: Experiment, parties: list[_Choice], attempt: Attempt) -> It
         groups.insert(-1, parties[:-1])
     found: list[_Choice] = []
     for gone in groups:
-        new: Experiment | None = None if any(party in found for party in gone) else wanted
+        if any(party in found for party in gone):
+            continue
+        start = wanted
         for party in gone[:-1]:
-            new = new and edited(new, party.removal, Unchecked)
-        if new := new and attempt(new, gone[-1].removal):
+            start = edited(start, party.removal, Unchecked)
+        if new := attempt(start, gone[-1].removal):
             found += gone
             yield Resolution(_label([party for party in parties if party not in gone], gone), new)
 
