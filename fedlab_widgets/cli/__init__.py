@@ -471,9 +471,9 @@ def value(text: str):
     """JSON, or else a plain word. Raises BadInput for what was meant as JSON and is none."""
     try:
         return json.loads(text)
-    except ValueError as error:
+    except (ValueError, RecursionError) as error:
         if text.strip().startswith(("{", "[", '"')):   # perhaps the shell took its quotes
-            raise BadInput(f"{text} is not valid JSON ({error}); put it in single quotes: "
+            raise BadInput(f"{text:.200} is not valid JSON ({error}); put it in single quotes: "
                            "--set aggregate='{\"part\":\"mean\",\"weights\":\"uniform\"}'") from None
         return text.strip()
 

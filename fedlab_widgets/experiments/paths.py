@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ..core.spec.data_fields import shown
-from ..core.spec.part import Part, Spec, catalogue, parts_named
+from ..core.spec.part import Spec, catalogue, parts_named
 from ..core.user_code.user_function import UserFunction
 from .changes import OPTIMISER
 from .experiment import Experiment
@@ -85,18 +85,6 @@ def _holds_parts(value: Any) -> bool:
 
 def _keywords(spec: Any) -> dict[str, Any]:
     return spec.keyword_values if isinstance(spec, UserFunction) else {}
-
-
-def paths_of(spec: Spec, at: str = "") -> Iterator[tuple[str, Part]]:
-    """(dotted path, part) of every part in a spec, from the top down."""
-    for name in type(spec).model_fields:
-        value: Any = getattr(spec, name)
-        for path, inner in ([(f"{at}{name}.{i}", item) for i, item in enumerate(value)] if isinstance(value, tuple) else
-                            [(f"{at}{name}", value)]):
-            if isinstance(inner, Part):
-                yield path, inner
-            if isinstance(inner, Spec):
-                yield from paths_of(inner, path + ".")
 
 
 def differences(base: Any, other: Any, path: str) -> Iterator[tuple[str, Any]]:

@@ -6,9 +6,8 @@ from collections.abc import Iterable
 from operator import attrgetter
 from typing import Any
 
-from ..core.spec.part import Part
+from ..core.spec.part import Part, paths_in
 from .experiment import Experiment
-from .paths import paths_of
 
 
 def remedies(e: Experiment) -> dict[str, Part]:
@@ -17,7 +16,7 @@ def remedies(e: Experiment) -> dict[str, Part]:
     >>> remedies(Experiment(fairness="reweigh"))
     {'fairness.0': Reweigh()}
     """
-    return {path: part for path, part in paths_of(e) if part.fair_between}
+    return {path: part for path, part in paths_in(e) if part.fair_between}
 
 
 def taken_out(e: Experiment, paths: Iterable[str]) -> dict[str, Any]:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Any
 
+from ..core.spec.part import paths_in
 from ..core.user_code.user_objects import runs_user_code
 from ..experiments.experiment import Experiment
-from ..experiments.paths import paths_of
 from ..experiments.supplied import display_name
 from ..parts.aggregate.mean import Mean
 from ..parts.schedule.samplers import AllClients
@@ -22,7 +22,7 @@ def as_sent(e: Experiment) -> Experiment:
     # The digest gives other settings another experiment ID, and so another approval.
     names = tuple(
         f"{path} = {display_name(part):.60} ({digest(part.model_dump_json()):.8})"
-        for path, part in paths_of(e)
+        for path, part in paths_in(e)
         if stays_on_server(part, e)
     )
     if not names:

@@ -13,6 +13,7 @@ from typing import Any
 
 from ..core.errors import BadInput
 from ..experiments.experiment import Experiment
+from ..experiments.path_aliases import our_path
 from ..experiments.paths import has_path
 from ..experiments.wishes.endpoint import Messages, complete
 from ..experiments.wishes.language_model import is_address
@@ -33,7 +34,7 @@ class Space:
         self.values: dict[str, list[Any]] = {}
         self.labels: dict[str, list[Any]] = {}
         for path, axis in axes.items():
-            if not isinstance(path, str) or not has_path(e, path) or path in ("rounds", "seed"):
+            if not isinstance(path, str) or not has_path(e, our_path(path, [e])) or path in ("rounds", "seed"):
                 raise BadInput(f"space has the path {path!r}; use a setting of the experiment, except rounds or seed")
             try:
                 self.labels[path] = [] if isinstance(axis, str) else json.loads(json.dumps(list(axis)))

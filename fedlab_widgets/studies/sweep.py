@@ -57,7 +57,7 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any] | None = None, seeds: 
     Args:
         experiment: The settings that all runs share. `executor` and `device` are as in `fl.run`.
         axes: For each setting (`"attack"`, `"local.lr"`) a list of values, or a dictionary that names them. Any
-            key of `Experiment.changed` works, and the results have it under its stored path. The
+            key of `Experiment.changed` works as it would in each row, and the results have it under one path. The
             values of `"method"` are methods such as `fl.FedProx(mu=0.1)` or an `fl.Method`; also names of recipes,
             parts, functions, experiments, or dictionaries of changes. Each replaces the experiment's method and keeps
             its setting. A row that cannot is marked, or refused if it would lose privacy. A method ignores an axis that
@@ -97,9 +97,10 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any] | None = None, seeds: 
     (('mean', 'median'), 8, {'finished'})
     """
     refuse_unknown(sweep, unknown)
-    experiment, axes, tune = with_our_paths(experiment, axes, tune)
+    experiment, axes, tune, keys = with_our_paths(experiment, axes, tune)
     shard = None if shard is None else _checked_shard(shard, out)
-    grid = replace(Grid.of(experiment, axes, seeds, out, executor, device, workers, tuned_paths(tune)), shard=shard)
+    grid = Grid.of(experiment, axes, seeds, out, executor, device, workers, tuned_paths(tune), keys)
+    grid = replace(grid, shard=shard)
     return run_sweep(grid, Search.of(grid, tune, tune_seeds), progress, read, reserve=out is None)
 
 

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from ..core.errors import BadInput
+from ..core.spec.aliases import renamed
 from ..core.spec.problem import problems_of
 from ..core.text import listed
 from ..core.user_code.user_objects import refreshed
@@ -18,11 +19,13 @@ from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
 from ..experiments.methods.algorithm import as_method
+from ..experiments.path_aliases import our_path
 from ..runs.preparation import ready
 from ..runs.quick_try import cut
 from ..runs.report.primary_metric import PrimaryMetric
+from .sweep_aliases import path_in, rows_with
 from .sweep_marks import marks_of, shared_setting
-from .sweep_methods import METHOD, changed, lacking, varied_parts
+from .sweep_methods import METHOD, changed, varied_parts
 from .sweep_table import Names
 from .sweep_titles import is_title
 
@@ -35,6 +38,7 @@ class Rows:
         axes: The values of each axis, by name.
         tuned: The paths that tuning will set.
         executor: Where they will train, like `device`.
+        keys: What the user wrote for a path, if its meaning depends on the row.
 
     Attributes:
         cells: The experiment of each combination.
@@ -49,8 +53,9 @@ class Rows:
         tuned: Collection[str],
         executor: Executor | None,
         device: str | None,
+        keys: Mapping[str, str],
     ) -> None:
-        self.setting, self._axes, self._tuned = setting, axes, tuned
+        self.setting, self._axes, self._tuned, self._keys = setting, axes, tuned, keys
         self._executor, self._device = executor, device
         self._methods = axes.get(METHOD, {})
         self._common = varied_parts(setting, axes, self._methods.values()) if self._methods else {}
@@ -59,6 +64,7 @@ class Rows:
         for names in itertools.product(*axes.values()):
             changes = self._common | {path: axes[path][name] for path, name in zip(axes, names, strict=True)}
             with blaming(names):
+                changes = self._resolved(changes)
                 self.cells[names] = self._cell(changes)
                 self.marks[names] = self._marks(changes, self.cells[names])
         self.notes = tuple(self._notes())
@@ -76,7 +82,8 @@ class Rows:
         if not self._methods:
             return ""
         adjusted = [path for cell in self.cells.values() for path in automatic_changes(self.setting, cell)]
-        return shared_setting(self.setting, [*self._axes, *self._tuned, *adjusted], self._common)
+        meant = [our_path(key, [self.setting]) for key in self._keys.values()]
+        return shared_setting(self.setting, [*self._axes, *self._tuned, *meant, *adjusted], self._common)
 
     def primary_metric(self) -> PrimaryMetric:
         """The metric that heads the table. This tries each experiment on its data, and so runs the user's code."""
@@ -108,6 +115,15 @@ class Rows:
         """The name of a combination's method or, without that axis, all its names."""
         return names[[*self._axes].index(METHOD)] if self._methods else " with ".join(names)
 
+    def _resolved(self, changes: dict[str, Any]) -> dict[str, Any]:
+        """The changes under the paths that their keys have in this row."""
+        keys = {path: key for path, key in self._keys.items() if path in changes}
+        try:
+            row = self._cell({path: value for path, value in changes.items() if path not in keys}) if keys else None
+        except BadInput:  # it is reported with all its changes, unless these mend it
+            return changes
+        return renamed(changes, {path: path_in(row, path, key) or path for path, key in keys.items() if row})
+
     def _cell(self, changes: Mapping[str, Any]) -> Experiment:
         """An `fl.Method` that cannot train with the setting's optimiser loses it."""
         methods = self._methods.values()
@@ -136,9 +152,11 @@ class Rows:
 
     def _notes(self) -> Iterator[str]:
         for path in self._axes if self._methods else ():
-            if path != METHOD and not is_title(path) and (without := lacking(self.cells, path, self.setting)):
-                methods = listed([*dict.fromkeys(map(self._title, without))])
-                yield f"{path_label(self.setting, path)} does not apply to {methods}."
+            if path == METHOD or is_title(path):
+                continue
+            having = rows_with(self.cells, path, self._keys, self.setting)
+            if without := dict.fromkeys(self._title(names) for names in self.cells if names not in having):
+                yield f"{path_label(self.setting, path)} does not apply to {listed([*without])}."
 
 
 @contextmanager

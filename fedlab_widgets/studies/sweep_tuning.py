@@ -13,6 +13,7 @@ from statistics import fmean
 from typing import TYPE_CHECKING, Any
 
 from ..core.errors import BadInput
+from ..core.spec.aliases import renamed
 from ..core.spec.part import parts_in
 from ..core.text import listed
 from ..core.threads import one_thread
@@ -28,7 +29,8 @@ from ..runs.run import Run
 from ..runs.store.run_folder import RunFolder
 from .failures import failure_warnings
 from .run_scores import run_scores, scored
-from .sweep_methods import METHOD, lacking
+from .sweep_aliases import MOST, rows_with
+from .sweep_methods import METHOD
 from .sweep_record import Read
 from .sweep_rows import blaming, up_to_date
 from .sweep_table import Names, counts_text
@@ -111,7 +113,7 @@ class Search:
     @classmethod
     def of(cls, grid: Grid, tune: Mapping[str, Any] | None, seeds: int | None = None) -> Search | None:
         """The trials for `sweep(tune=, tune_seeds=)`, if any. Raises BadInput for one that cannot run."""
-        from .sweep_grid import MOST, by_name  # which imports this module
+        from .sweep_grid import by_name  # which imports this module
 
         numbers = trial_seeds(grid.experiment, SEEDS if seeds is None else seeds)
         if not tune:
@@ -120,18 +122,19 @@ class Search:
             if path in grid.axes or path == METHOD or str(path).partition(".")[0] not in TUNABLE:
                 raise BadInput(f"tune: {path} must be a setting of a method, such as local.lr, and not also an axis")
         values = {path: by_name(path, each, grid.experiment, "tune", grid.path) for path, each in tune.items()}
-        without = {path: lacking(grid.cells, path, grid.experiment) for path in tune}
+        having = {path: rows_with(grid.cells, path, grid.keys, grid.experiment) for path in tune}
         if (many := len(grid.cells) * math.prod(map(len, values.values()))) > MOST:
             raise BadInput(f"axes and tune make {many:,} candidates, but the limit is {MOST:,}. Use fewer values")
         options = {names: [dict(zip(paths, each, strict=True))
                            for each in itertools.product(*(values[p] for p in paths))]
-                   for names in grid.cells if (paths := [path for path in tune if names not in without[path]])}
+                   for names in grid.cells if (paths := [path for path in tune if names in having[path]])}
         cells, candidates, partly_eligible = {}, {}, set()
         for names, own in options.items():
             for candidate in own:
                 trial = (*names, " ".join(map("=".join, candidate.items())))
                 with blaming(trial):
-                    tried = grid.cells[names].changed(**{path: values[path][name] for path, name in candidate.items()})
+                    settings = {path: values[path][name] for path, name in candidate.items()}
+                    tried = grid.cells[names].changed(**renamed(settings, grid.keys))
                     cells[trial] = up_to_date(cls.trial_of(tried, select=True))
                 candidates[trial] = candidate
         for trial, cell in cells.items():
@@ -177,8 +180,8 @@ class Search:
         chosen = {names: self.settings(trial) for names, trial in best.items()}
         values = {path: {names: each.get(path) for names, each in chosen.items()} for path in self.values}
         doubts = (*failure_warnings(rows, self.grid.axes), *self.doubts(best))
-        return replace(grid, cells={names: cell.changed(**chosen.get(names, {})) for names, cell in grid.cells.items()},
-                       tuned=Choices(best, values, table, doubts),
+        cells = {names: cell.changed(**renamed(chosen.get(names, {}), grid.keys)) for names, cell in grid.cells.items()}
+        return replace(grid, cells=cells, tuned=Choices(best, values, table, doubts),
                        notes=(*grid.notes, *self.notes(best, grid.cells, table))).refreshed()
 
     def settings(self, trial: Names) -> dict[str, Any]:
@@ -255,6 +258,10 @@ class Search:
         yield (f"{listed(grids)}, chosen per setting on validation samples with "
                f"{separate_seeds(len(self.grid.seeds))}: {chosen}.")
         yield f"Tuning trials per setting: {listed([f'{row} ({counts_text(its)})' for row, its in counts.items()])}."
+        for path in self.values:
+            tried = {trial[at] for trial, candidate in self.candidates.items() if path in candidate}
+            if without := [row for row in rows if row not in tried]:
+                yield f"{path_label(self.grid.experiment, path)} does not apply to {listed(without)}."
         if math.isfinite(largest := table.validation_std[table.chosen].max()):
             yield (f"The validation {self.grid.metric.label} of the chosen candidates has a standard deviation of at "
                    f"most {self.grid.metric.format(largest)} over these seeds.")

@@ -10,14 +10,14 @@ from typing import Any
 
 from ..core.errors import BadInput
 from ..core.spec.auto import as_written
-from ..core.spec.part import Part
+from ..core.spec.part import Part, paths_in
 from ..core.text import listed
 from ..disparity.criteria import CRITERIA, criterion_key
 from ..engine.metrics.evaluation import LARGEST_TABLE
 from ..engine.plan import Plan
 from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
-from ..experiments.paths import paths_of, value_at
+from ..experiments.paths import value_at
 from ..experiments.privacy_choice import with_dp_sgd, without_dp_sgd
 from ..experiments.remedies import remedies, taken_out
 from ..parts.evaluate.accuracy import Accuracy
@@ -80,7 +80,7 @@ def _mechanism(e: Experiment) -> tuple[str, Part, Part | None]:
     optimiser = e.local.optimiser_in_force
     path = f"local.{OPTIMISER}" if e.local.holds_setting == OPTIMISER else "local"
     varied = "local" if e.privatise is None else "privatise"
-    for at, part in paths_of(e):
+    for at, part in paths_in(e):
         # Secure aggregation and private evaluation add no noise to the model.
         if part.protected_unit not in ("", "update") and at.partition(".")[0] not in (varied, "evaluate"):
             raise BadInput(f"{at} = {part._title} has an epsilon of its own, and the trade-off varies only "

@@ -23,6 +23,7 @@ from ..core.data.client_data import Data
 from ..core.errors import BadInput
 from ..core.events import Evaluated, Failed, RoundEnded, Started, Stopped
 from ..core.random.seeds import subset
+from ..core.spec.aliases import renamed
 from ..core.spec.keywords import refuse_unknown
 from ..core.text import listed, size
 from ..core.types import Stop, never
@@ -32,6 +33,7 @@ from ..engine.execution.executors import Executor
 from ..engine.metrics.early_stopping import Monitor, selects_model
 from ..engine.plan import Plan
 from ..experiments.experiment import Evaluation, Experiment
+from ..experiments.path_aliases import our_path
 from ..experiments.paths import value_at, within
 from ..parts.evaluate.accuracy import Accuracy
 from ..runs.preparation import ready
@@ -41,6 +43,7 @@ from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.session import _events
 from .compare import SELECTED_MODELS
 from .failures import is_retried
+from .sweep_aliases import single_changes, with_our_paths
 from .sweep_marks import described
 
 CANDIDATES, ETA, RUNGS, TRIALS = 18, 3, 3, 12
@@ -174,7 +177,7 @@ def tune(experiment: Experiment, seconds: float = 30.0, executor: Executor | Non
         experiment: The starting point, which is also evaluated in every stage.
         seconds: The time budget.
         executor: As in `fl.run`, like `device`.
-        fixed: Dotted paths that are not tuned, such as `("net",)`.
+        fixed: The settings that are not tuned, such as `("net",)`.
         tune_seeds: The number of runs that each trial averages. Their seeds begin at the experiment's plus 1,000.
         proposer: Replaces successive halving: "random", "tpe" (Optuna), or a language model's folder, hub name or
             OpenAI-compatible URL. The first three trials are random, as is one whose proposal is invalid or repeated.
@@ -196,10 +199,14 @@ def tune(experiment: Experiment, seconds: float = 30.0, executor: Executor | Non
         >>> fl.run(fl.tune(fl.recipe("fedavg"), seconds=30).experiment)  # doctest: +SKIP
     """
     refuse_unknown(tune, unknown)
+    if isinstance(experiment, Experiment):   # `ready` refuses other types
+        fixed = tuple(our_path(key, [experiment]) for key in fixed)
     if proposer is not None:
-        from .sweep_aliases import with_our_paths  # sweeps import this module
-
-        experiment, space, _ = with_our_paths(experiment, space, None)
+        experiment, space, _, keys = with_our_paths(experiment, space, None)
+        if keys:   # a key that depends on a trial's other settings stays, for `changed` to resolve
+            rows = single_changes(experiment, space)
+            space = renamed(space, {path: key for path, key in keys.items()
+                                    if any(our_path(key, [row]) != path for row in rows)})
         return _proposed(experiment, seconds, executor, device, fixed, tune_seeds, str(proposer), space, trials, show)
     if space is not None or trials != TRIALS:
         raise BadInput("space and trials need a proposer; add one, such as proposer='random'")
@@ -252,7 +259,8 @@ def _proposed(experiment: Experiment, seconds: float, executor: Executor | None,
     metric, seeds = _checked_metric(e, seconds, executor, device), trial_seeds(e, tune_seeds)
     space = Space({path: sorted(axis) for path, axis in _axes(e, fixed, True).items()} if axes is None else axes, e)
     propose, began = proposer_of(name, space, e), time.monotonic()
-    found = Tuning(experiment, {path: value_at(e, path) for path in space.values}, metric=metric, seeds=len(seeds))
+    yours = {key: value_at(e, our_path(key, [e])) for key in space.values}
+    found = Tuning(experiment, yours, metric=metric, seeds=len(seeds))
 
     def over() -> bool:
         return time.monotonic() - began >= seconds

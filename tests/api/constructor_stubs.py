@@ -10,7 +10,7 @@ from fedlab_widgets.core.spec.aliases import TABLE, field_called, fields_with_sl
 from fedlab_widgets.core.spec.auto import auto_fields
 from fedlab_widgets.core.spec.part import Spec
 from fedlab_widgets.core.spec.plain_signature import _type_name
-from fedlab_widgets.experiments.path_aliases import ROOTS, depends_on_parts, rooted
+from fedlab_widgets.experiments.path_aliases import ROOTS, rooted, settings_called
 from fedlab_widgets.parts.schedule.clients_per_round import PER_ROUND
 
 SYNONYMS = sorted({name for path, others in TABLE["keywords"].items() for name in others.split()})
@@ -29,7 +29,7 @@ def aliases_of(cls):
     names = sorted({*names, *map(american, names)} - cls._arguments().keys())
     if cls is fl.Experiment:
         paths = {name: rooted(name) for name in names}
-        return {name: path for name, path in paths.items() if path.partition(".")[0] in ROOTS or depends_on_parts(path)}
+        return {name: path for name, path in paths.items() if path.partition(".")[0] in ROOTS or settings_called(path)}
     found = {name: field_called(name, fields_with_slots(cls)) for name in names}
     converted = {fl.Synchronous: [PER_ROUND], fl.Quantise: ["bits", "num_bits"]}.get(cls, ())
     return {name: field for name, field in found.items() if field != name} | {name: name for name in converted}

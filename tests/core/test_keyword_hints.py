@@ -120,8 +120,13 @@ def test_a_part_names_its_own_field_for_a_near_synonym(cls, name, field):
 
 def test_a_field_of_the_same_name_in_another_slot_is_not_offered():
     assert experiments(hint(fl.FedAdam, eta_l=0.3))["local.lr"] == DEFAULT.changed(**{"local.lr": 0.3})
-    assert experiments(hint(fl.SGD, server_lr=0.3))["server.lr"] == DEFAULT.changed(**{"server.lr": 0.3})
-    assert experiments(hint(fl.Synchronous, num_clients=3))["partition.clients"].partition.clients == 3
+
+
+@pytest.mark.parametrize(("cls", "name", "elsewhere"), [
+    (fl.FairThresholds, "tol", "min_delta"), (fl.FairFed, "tol", "min_delta"), (fl.SGD, "server_lr", "server.lr"),
+    (fl.Synchronous, "num_clients", "partition"), (fl.Adam, "beta", "fl."), (fl.FedAvg, "fraction", "attack")])
+def test_a_hint_never_points_to_another_slot(cls, name, elsewhere):
+    assert elsewhere not in hint(cls, **{name: 0.3})
 
 
 @pytest.mark.slow
@@ -179,5 +184,5 @@ def test_names_of_other_libraries_lead_to_ours():
 
 
 def test_advice_with_a_value_works():
-    momentum, trimmed = re.findall(r"fl\.\w+\(.*?\)+", hint(fl.TrimmedMean, beta=0.2))
+    momentum, trimmed = re.findall(r"fl\.\w+\(.*?\)+", hint(fl.FedAvg, beta=0.2))
     assert (eval(momentum).beta, eval(trimmed, {"fl": fl, "clients_per_round": 20}).f) == (0.2, 4)

@@ -77,6 +77,8 @@ def field_called(name: str, fields: Collection[str]) -> str:
         steps = path.split(".")
         if ".".join(steps[-2:]) in fields:
             return steps[-1]
+        if len(steps) > 1 and (with_slot := "_".join(steps[-2:])) in names:  # a method's own `server_lr`
+            return with_slot
     return name
 
 
@@ -100,7 +102,7 @@ def main_field(cls: Any) -> str:
     """The field that a spec takes by position; "" if there is none."""
     if len(cls.model_fields) == 1:
         return next(iter(cls.model_fields))
-    owners = {getattr(cls, "slot", ""), cls.__name__} if _is_built_in(cls) else set()
+    owners = {getattr(cls, "slot", ""), cls.__name__} if is_built_in(cls) else set()
     return next((name for name, classes in TABLE["positional"].items() if owners & {*classes.split()}), "")
 
 
@@ -122,5 +124,5 @@ def spec_arguments(cls: Any, positional: tuple[Any, ...], keywords: dict[str, An
     return {main: positional[0], **keywords}
 
 
-def _is_built_in(cls: type) -> bool:
+def is_built_in(cls: type) -> bool:
     return cls.__module__.partition(".")[0] == PACKAGE

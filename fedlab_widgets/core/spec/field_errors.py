@@ -12,7 +12,7 @@ from pydantic.fields import FieldInfo
 
 from .aliases import TABLE, fields_with_slots
 from .auto import declared_default
-from .synonyms import keyword_hint, paths_called
+from .synonyms import keyword_hint
 
 WORDS = {int: "an integer", float: "a number", bool: "true or false", str: "a string"}
 BOUNDS = {"gt": "above", "ge": "at least", "lt": "below", "le": "at most"}
@@ -91,17 +91,16 @@ def _hint(cls: type[BaseModel], name: str, value: object, shelf: dict[str, type[
     slot = getattr(cls, "slot", "")
     owners = [owner.__name__ for owner in shelf.values() if name in owner.model_fields]
     own = fields_with_slots(cls)
+    # A method stands for Flower's strategy, which also chooses the clients to evaluate.
+    slots = [slot] if slot else None if "task" in own else [*own, "evaluate.clients"]
     is_listed = f"{slot}.{name}" in TABLE["keywords"]   # advice would then lead back to this very path
-    elsewhere = bool(slot or "local" in own) and f"{slot}.{name}" not in paths_called(name) and not is_listed
-    has_advice = any(name in names.split() for names in TABLE["advice"]) and not is_listed
-    if hint := keyword_hint(name, value, own, has_advice or elsewhere and not owners):
+    if not is_listed and (hint := keyword_hint(name, value, own, slots)):
         return hint
     arguments = [*getattr(cls, "_arguments", cls.model_fields.copy)()]
     near = difflib.get_close_matches(name, arguments, 1)
     if near:
         return f"did you mean {near[0]!r}?"
     if owners:
-        hint = keyword_hint(name, value, own, elsewhere)
-        return f"it belongs to {slot} = {' or '.join(owners)}: select that part first" + (hint and f"; or {hint}")
+        return f"it belongs to {slot} = {' or '.join(owners)}: select that part first"
     fields = f"its fields are {', '.join(arguments)}" if arguments else "it has no fields"
     return "; ".join(filter(None, (fields, TABLE["otherwise"].get(slot))))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import difflib
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable, Collection, Container, Iterable
 from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -14,6 +14,7 @@ from .aliases import TABLE as _TABLE
 from .aliases import our_spelling
 
 _METHODS, _PART_NAMES = _TABLE["methods"], _TABLE["part_names"]
+_WITHOUT_SLOT = ("rounds", "seed", "clients_per_round", "fraction_fit", "run")
 # Our value as code, for the keywords whose value means something else there.
 _VALUES: dict[str, Callable[[Any], str]] = {
     "train_size": lambda share: f"{1 - share:g}",
@@ -37,14 +38,14 @@ def paths_called(name: str) -> list[str]:
     return [*dict.fromkeys(path for path, others in entries if name in (path.split(".")[-1], *others.split()))]
 
 
-def keyword_hint(name: str, value: Any, own: Container[str], elsewhere: bool = True) -> str:
+def keyword_hint(name: str, value: Any, own: Container[str], slots: Collection[str] | None = None) -> str:
     """What to write instead of `name=value`; "" if the name is unknown.
 
     Args:
         name: The keyword that a call refused.
         value: Its value. Any but a short literal is shown as `...`.
         own: The call's own arguments, each as "slot.name", or as "name" if it has no slot.
-        elsewhere: Whether to name settings that belong to another call.
+        slots: The only slots or paths to which it may point, besides the settings that have no slot; by default any.
 
     Example:
         >>> keyword_hint("train_size", 0.7, ["task.test"])
@@ -58,12 +59,13 @@ def keyword_hint(name: str, value: Any, own: Container[str], elsewhere: bool = T
         *_, slot, field = f".{path}".split(".")
         if f"{slot}.{field}" in own or field in own:
             return f"here it is called {field!r}; use {field}={code}"
-    if not elsewhere:
-        return ""
+    if slots is not None:
+        paths = [path for path in paths if any(f".{slot}." in f".{path}." for slot in (*slots, *_WITHOUT_SLOT))]
     if paths and paths[0].startswith(("task.", "run.")):
         taker = "fl.run or fl.sweep" if paths[0].startswith("run.") else "a reader such as fl.from_frame"
         return f"give {paths[0].partition('.')[2]}={code} to {taker}"
-    advice = [text.format(code) for names, text in _TABLE["advice"].items() if name in names.split()]
+    asked = {name, *(f"{slot}.{name}" for slot in slots or ())}
+    advice = [text.format(code) for names, text in _TABLE["advice"].items() if asked & {*names.split()}]
     ways = (f"set {path}, as in experiment.changed({_change(path, code)})" for path in paths)
     return ", or ".join(advice or ways)
 

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from ...core.errors import BadInput
 from ...core.spec.data_fields import shown
-from ...core.spec.part import Part
+from ...core.spec.part import Part, paths_in
 from ...core.spec.sharing import replaces_setting, shared_fields
 from ...engine.build_world import splits_by_hash
 from ...experiments.automatic import automatic_changes
@@ -18,7 +18,7 @@ from ...experiments.experiment import Experiment
 from ...experiments.methods.algorithm import as_method
 from ...experiments.methods.identity import CoreMethod, core_method, with_method
 from ...experiments.methods.swap import separate
-from ...experiments.paths import differences, has_path, paths_of, value_at
+from ...experiments.paths import differences, has_path, value_at
 from ...experiments.privacy_choice import without_dp_sgd
 from ...experiments.shared_numbers import shared_numbers
 from ...experiments.supplied import hidden_fields
@@ -124,7 +124,7 @@ def aimed_metrics(before: Experiment | None, after: Experiment | None) -> list[s
     """The metrics at which the parts aim that were added or edited, and then those that were removed."""
     if before is None or after is None:
         return []
-    old, new = ([part for _, part in paths_of(e)] for e in (before, after))
+    old, new = ([part for _, part in paths_in(e)] for e in (before, after))
     changed = [part for part in new if part not in old] + [part for part in old if part not in new]
     return list(dict.fromkeys(name for part in changed if (name := part.aimed_metric())))
 

@@ -8,9 +8,11 @@ from pathlib import Path
 from typing import Any
 
 from ...core.errors import BadInput
+from ...core.spec.aliases import renamed
 from ...core.spec.keywords import keyword_hints
 from ...core.spec.problem import refuse
 from ...experiments.labels import part_label
+from ...experiments.path_aliases import our_path
 from ...experiments.paths import has_path
 from ..sweep_grid import slug
 from ..sweep_methods import row_name
@@ -95,7 +97,7 @@ def _entries(challenge: Challenge, given: Any, tune: Mapping[str, Sequence[Any]]
         except BadInput as error:
             raise BadInput(f'{name} does not fit the problem "{challenge.name}": {error}') from None
     for path in paths:
-        if not any(path in entry.tune for entry in entries.values()):
+        if not any(our_path(path, [entry.experiment(challenge)]) in entry.tune for entry in entries.values()):
             raise BadInput(f"tune: {path} is not a setting of any method that you gave; a method's own fields have "
                            'paths such as "method.mu", and an aggregator\'s "aggregate.f"')
     return entries
@@ -115,6 +117,7 @@ def _tuned(challenge: Challenge, entry: Entry, tune: Mapping[str, Sequence[Any]]
         refuse(entry.experiment(variant).problems())
     e = entry.experiment(challenge)
     if tune is not None:
+        tune = renamed(tune, {key: our_path(key, [e]) for key in tune})
         return replace(entry, tune={path: values for path, values in tune.items() if has_path(e, path)})
     same = (each for each in baselines(challenge.name).values() if each.experiment(challenge).changed(name=e.name) == e)
     return replace(entry, tune=next(same, entry).tune)

@@ -16,12 +16,12 @@ import traitlets
 
 from ...core.errors import BadInput
 from ...core.language import for_the_page, language, speaking, translate, translate_label
-from ...core.spec.part import Part, catalogue
+from ...core.spec.part import Part, catalogue, paths_in
 from ...core.threads import aside
 from ...core.user_code.cpu_only import cpu_only
 from ...experiments import labels
 from ...experiments.experiment import Experiment
-from ...experiments.paths import paths_of, slot_path, value_at
+from ...experiments.paths import slot_path, value_at
 from ...runs.preparation import ready
 from ..kit import field_texts
 from ..kit.explain import files
@@ -307,7 +307,7 @@ class Search(anywidget.AnyWidget):
         if not hit or not hit.owners:
             self.reveal(slot_path(key) if key != "evaluate" else "evaluate.every")
             return ""
-        for path, part in paths_of(self.settings.experiment):
+        for path, part in paths_in(self.settings.experiment):
             if type(part) in hit.owners:
                 self.reveal(f"{path}.{name}")
                 return ""

@@ -12,6 +12,7 @@ import ipywidgets as w
 import numpy as np
 
 from ...core.language import language, speaking, translate
+from ...core.spec.aliases import renamed
 from ...core.spec.part import Spec
 from ...core.user_files import free_path, write_files
 from ...drawing.spreadsheet import ENCODING, csv_text
@@ -31,9 +32,10 @@ MOST_BYTES = 1_000_000   # of a file that is also offered as a download, which s
 @one_namespace()
 def sweep_code(grid: Grid, axes: Mapping[str, Any], search: Search | None) -> str:
     """A cell that runs the same sweep with `fl.sweep`. The user's own objects appear under their names."""
-    named = {path: by_name(path, values, grid.experiment) for path, values in axes.items()}
+    named = {grid.keys.get(path, path): by_name(path, values, grid.experiment) for path, values in axes.items()}
     lines = ["results = fl.sweep(experiment, {", *(f"    {_code(path)}: {_code(named[path])}," for path in named)]
-    tuning = f", tune={_code(search.values)}, tune_seeds={len(search.grid.seeds)}" if search else ""
+    tune = renamed(search.values, grid.keys) if search else {}
+    tuning = f", tune={_code(tune)}, tune_seeds={len(search.grid.seeds)}" if search else ""
     text = cell(grid.experiment) + "\n".join([*lines, f"}}, seeds={len(grid.seeds)}{tuning})", ""])
     return f"import functools\n{text}" if "functools.partial(" in text else text
 

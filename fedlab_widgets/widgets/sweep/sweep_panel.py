@@ -90,8 +90,8 @@ class SweepPanel(w.VBox):
     def __init__(self, experiment: Experiment, changes: Mapping[str, Any], seeds: int = 3,
                  out: str | Path | None = None, *, executor: Executor | None = None, device: str | None = None,
                  workers: int | None = None, tune: Mapping[str, Any] | None = None, tune_seeds: int | None = None):
-        experiment, changes, tune = with_our_paths(experiment, changes, tune)
-        self._grid_of = partial(Grid.of, experiment, changes, seeds, out, executor, device, workers)
+        experiment, changes, tune, keys = with_our_paths(experiment, changes, tune)
+        self._grid_of = partial(Grid.of, experiment, changes, seeds, out, executor, device, workers, keys=keys)
         grid = self._grid_of(tuned_paths(tune))
         search = Search.of(grid, tune, tune_seeds)
         before = _former(grid, out)

@@ -7,8 +7,9 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.auto import written_alike
+from fedlab_widgets.core.spec.part import paths_in
 from fedlab_widgets.experiments import labels
-from fedlab_widgets.experiments.paths import differences, paths_of, value_at
+from fedlab_widgets.experiments.paths import differences, value_at
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.wishes.wish import Conflict
 
@@ -150,7 +151,7 @@ def test_a_skipped_clause_is_offered_and_the_others_are_applied():
 def test_the_label_of_any_numeric_setting_sets_that_setting_or_nothing():
     seen, understood = set(), 0
     for start in (recipe.experiment for recipe in BOOK.values()):
-        for owner, part, name, value in ((*place, *field) for place in paths_of(start) for field in place[1]):
+        for owner, part, name, value in ((*place, *field) for place in paths_in(start) for field in place[1]):
             if type(value) not in (int, float) or (type(part), name) in seen:
                 continue
             seen.add((type(part), name))

@@ -6,9 +6,10 @@ import pytest
 from torch import nn
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.spec.part import paths_in
 from fedlab_widgets.experiments.labels import EXAMPLES
 from fedlab_widgets.experiments.methods.recipes import is_method
-from fedlab_widgets.experiments.paths import has_path, paths_of
+from fedlab_widgets.experiments.paths import has_path
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.scenarios import experiments_of, featured
 from fedlab_widgets.widgets.form.form import Form
@@ -106,7 +107,7 @@ def test_different_experiments_look_different_and_every_chip_can_go(experiments)
 
 @some_or_all
 def test_every_number_and_switch_of_every_part_changes_the_screen(experiments):
-    places = {(path, type(part)): (e, part) for e in experiments for path, part in paths_of(e)}
+    places = {(path, type(part)): (e, part) for e in experiments for path, part in paths_in(e)}
     for (path, _), (e, part) in places.items():
         before = screen(e)
         for name, value in part:

@@ -13,6 +13,7 @@ class MyGaussian(fl.Privatise):
     """
 
     releases_statistics = True  # fairness mitigations may share its privacy budget
+    alternatives = (("noise_multiplier", "epsilon"),)  # setting one clears the other
 
     clip: float = 1.0
     noise_multiplier: float | None = None  # None: just enough for epsilon

@@ -13,6 +13,7 @@ from ....core.errors import BadInput
 from ....core.language import numerals, translate
 from ....experiments.experiment import Experiment
 from ....studies.response.plots import NO_PRIVACY
+from ....studies.sweep_aliases import as_list
 from ..settings.main_controls import CONTROLS, ROWS, controls
 
 MOST = 24  # values
@@ -60,7 +61,7 @@ class Axis:
         """The axis with other values: numbers, or the names of a menu's entries. Raises BadInput for invalid ones."""
         if not isinstance(given, Iterable):
             raise BadInput(f"values = {given!r:.60} must be a list, as in {[*self.values][:2]}")
-        words = self._words(given) if isinstance(given, str) else [*map(str, given)]
+        words = self._words(given) if isinstance(given, str) else [*map(str, as_list(self.title, given))]
         if self.entries:
             values: dict[str, Any] = {name: self.entries[name] for name in map(self._entry, words)}
         else:
