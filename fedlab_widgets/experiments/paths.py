@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ..core.spec.data_fields import shown
-from ..core.spec.part import Spec, catalogue, parts_named
+from ..core.spec.part import Part, Spec, catalogue, parts_named
 from ..core.user_code.user_function import UserFunction
 from .changes import OPTIMISER
 from .experiment import Experiment

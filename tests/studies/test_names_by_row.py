@@ -159,3 +159,9 @@ def test_a_search_resolves_its_keys_in_each_trial():
 def test_a_search_keeps_a_fixed_setting_under_any_name():
     found = fl.tune(SETTING, seconds=0.01, fixed=("learning_rate",), tune_seeds=1)
     assert [*found.yours] == ["local.epochs"]
+
+
+def test_a_row_that_is_a_dictionary_takes_the_keys_of_changed():
+    changes = {"method": fl.FedProx(), "mu": 0.3, "learning_rate": 0.2}
+    (row,) = planned(SETTING, {"method": [changes]})[0].cells.values()
+    assert row.local == SETTING.changed(**changes).local
