@@ -162,6 +162,6 @@ def test_a_search_keeps_a_fixed_setting_under_any_name():
 
 
 def test_a_row_that_is_a_dictionary_takes_the_keys_of_changed():
-    changes = {"method": fl.FedProx(), "mu": 0.3, "learning_rate": 0.2}
+    changes = {"strategy": fl.FedProx(), "mu": 0.3}
     (row,) = planned(SETTING, {"method": [changes]})[0].cells.values()
     assert row.local == SETTING.changed(**changes).local
