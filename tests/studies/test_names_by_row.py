@@ -97,6 +97,7 @@ def test_a_tuned_copy_trains_the_same_model(tmp_path, key):
 
 
 @pytest.mark.parametrize("key", ["mu", "method.mu"])
+@pytest.mark.slow
 def test_a_key_reaches_a_method_beside_other_parts(key):
     axes = {"method": [fl.FedProx(), copy_of(fl.FedProx())()], "aggregate": [fl.Median()]}
     axes["personalise"] = [fl.FineTune()]
@@ -105,6 +106,7 @@ def test_a_key_reaches_a_method_beside_other_parts(key):
         assert built_in.local.correct[0].mu == copy.local.mu == 0.5
 
 
+@pytest.mark.slow
 def test_each_row_has_its_own_epsilon():
     mechanisms = {"central": {"privatise": fl.CentralDP()}, "local": {"local": fl.PrivateSGD()}}
     central, local = planned(SETTING, {"Privacy": mechanisms, "epsilon": [0.5]})[0].cells.values()
@@ -140,6 +142,7 @@ def test_a_synonym_that_misses_a_users_field_is_refused():
         planned(SETTING, {"method": [fl.FedProx(), copy_of(fl.FedProx())()]}, {"proximal_mu": [0.1, 1]})
 
 
+@pytest.mark.slow
 def test_a_row_without_a_tuned_setting_is_named(tmp_path):
     axes, tune = {"method": [fl.FedAvg(), fl.FedProx()]}, {"lr": [0.1], "mu": [0.1]}
     found = fl.sweep(SETTING, axes, out=tmp_path, tune=tune, tune_seeds=1, **QUIET)
@@ -147,6 +150,7 @@ def test_a_row_without_a_tuned_setting_is_named(tmp_path):
     assert [note for note in found.notes if note.startswith("mu") and "FedAvg" in note and "FedProx" not in note]
 
 
+@pytest.mark.slow
 def test_a_search_resolves_its_keys_in_each_trial():
     copy = copy_of(fl.FedAdam())
     space = {"method": {"copy": copy()}, "server_lr": [0.1]}
