@@ -23,7 +23,7 @@ def train(model, loader, client):
 
 def rows(e, **axes):
     named = {path: {str(i): value for i, value in enumerate(values)} for path, values in axes.items()}
-    return [*Rows(sweep_methods.without_varied_method(e, named), named, (), None, "cpu").cells.values()]
+    return [*Rows(sweep_methods.without_varied_method(e, named), named, (), None, "cpu", {}).cells.values()]
 
 
 @pytest.mark.parametrize("method", [fl.FedAvg(), fl.FedProx(), fl.FedNTD()], ids=repr)
