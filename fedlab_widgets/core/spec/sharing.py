@@ -95,7 +95,7 @@ def with_method_of(part: Part, given: Part, default: Part) -> Part | None:
     named = _redeclared(own).intersection(shared_fields(own)) - auto_names(given)
     whole = on_setting(_with(own, {name: value for name, value in given if name in named}), given, default)
     kept = setting_of(whole, default)
-    expected = given.model_copy(update={name: getattr(kept, name) for name in auto_names(given)})
+    expected = given.model_copy(update={name: value for name, value in kept if name in auto_names(given)})
     return whole if kept == expected else None
 
 

@@ -98,15 +98,29 @@ def test_a_client_that_has_finished_adds_nothing_to_its_momentum():
 
 def test_settings_and_refusals():
     class Own(fl.SGD):
-        pass
+        def steps_of(self, sizes, most):
+            return super().steps_of(sizes, most) * 2
 
+    class Coupled(fl.AdamW):
+        decoupled = False
+
+    class Extended(fl.SGD):
+        epsilon: float = 100.0
+
+    class Slow(fl.Adam):
+        lr: float = 0.0001
+
+    assert Slow().private(8) == fl.Adam(lr=0.0001).private(8)
     assert fl.SGD().private() == fl.PrivateSGD()
     assert fl.SGD(clip=2).private(8) == fl.PrivateSGD(clip=2, epsilon=8)
     assert fl.Adam().private(noise_multiplier=1).private(2) == fl.Adam().private(epsilon=2)
     scaffold = fl.Adam(correct=fl.ControlVariate())
     with pytest.raises(fl.BadInput):
         fl.Adam().private(eps=1)
-    for refused in (Own().private, lambda: fl.SGD().private(-1), lambda: experiment(local=scaffold.private())):
+    for subclass in (Own, Coupled, Extended):
+        with pytest.raises(fl.BadInput):
+            subclass().private()
+    for refused in (lambda: fl.SGD().private(-1), lambda: experiment(local=scaffold.private())):
         with pytest.raises(fl.BadInput):
             refused()
 
