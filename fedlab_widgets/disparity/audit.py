@@ -14,6 +14,7 @@ import numpy as np
 from ..core.errors import BadInput
 from ..core.identifiers import alike, clean, identifiers
 from ..core.watched import finished, watched
+from ..readers.user_arrays import without_tensors
 from .audit_labels import labels_of
 from .criteria import RATES
 from .names import capital, people
@@ -232,7 +233,7 @@ def audit(frame: pd.DataFrame, *, prediction, group, client, outcome=None, favou
             raise BadInput(f"{left_out}; fill these in, or choose other columns")
         notes.append(f"{left_out}, and are left out")
         frame, y, p = frame[known], y[known], p[known]
-    group_codes, groups = _groups(frame, group, bins)
+    group_codes, groups = _groups(frame, group, without_tensors(bins))
     client_codes, clients = _codes(frame[client], "client")
     for note in notes:
         warnings.warn(note, stacklevel=2)

@@ -27,6 +27,7 @@ from functools import cached_property
 import numpy as np
 
 from ..core.errors import BadInput
+from ..readers.user_arrays import as_array
 from .limits_solver import Program
 from .pid import MOST_GROUPS, Disparity, decompose
 
@@ -236,7 +237,7 @@ def _checked(table, name: str, form: str, axes: int) -> np.ndarray:
     """A table of counts or probabilities as probabilities; BadInput for anything else."""
     given = table
     try:
-        table = np.asarray(table.detach().cpu() if hasattr(table, "detach") else table)
+        table = as_array(table)
     except (ValueError, TypeError):
         table = np.asarray(None)
     if table.dtype.kind not in "iuf":

@@ -28,6 +28,7 @@ from functools import cached_property
 
 import numpy as np
 
+from ..readers.user_arrays import as_array
 from .pid_solver import ATOMS, atoms_any, atoms_binary, parts_from
 
 __all__ = ["Band", "Disparity", "atoms_binary", "band", "chance", "decompose"]
@@ -376,7 +377,7 @@ def _dealt_out(counts, rng):
 def _checked(counts):
     """counts as a read-only int64 table, or as a float64 one that sums to 1; ValueError for anything else."""
     try:
-        table = np.array(counts.detach().cpu().numpy() if hasattr(counts, "detach") else counts)
+        table = as_array(counts)
     except (ValueError, TypeError) as error:
         way = "it must be a table [groups, predictions, clients]; set missing cells to 0"
         reason = str(error).split(".")[0]

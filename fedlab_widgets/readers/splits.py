@@ -63,8 +63,9 @@ def share_of(test: Any) -> float:
 
 
 def is_mask(test: Any) -> bool:
-    kind = str(getattr(test, "dtype", ""))
-    return "bool" in kind or isinstance(test, list) and bool(test) and all(isinstance(flag, bool) for flag in test)
+    if isinstance(test, list):
+        return bool(test) and all(isinstance(flag, (bool, np.bool_)) for flag in test)
+    return "bool" in str(getattr(test, "dtype", ""))
 
 
 def is_pair(test: Any) -> bool:

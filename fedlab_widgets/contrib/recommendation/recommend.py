@@ -17,6 +17,7 @@ from ...core.user_code.cpu_only import cpu_only
 from ...engine.plan import Plan
 from ...parts.task.ranking_metrics import top_items
 from ...parts.task.recommendation import Recommendation, Split
+from ...readers.user_arrays import without_tensors
 from ...runs.store.run_folder import BEST, SNAPSHOT, RunFolder
 from ...runs.store.stored_run import StoredRun
 from ...runs.store.supplied_objects import supplied
@@ -74,6 +75,7 @@ def recommend(run: StoredRun, users: Any, k: int | None, history: Any, exclude: 
 
 def _indices(given: Any, ids: list[Any], unknown: str) -> Tensor:
     """The distinct indices of one ID or several, in the given order. `unknown` is the error for any other value."""
+    given = without_tensors(given)
     given = given.tolist() if hasattr(given, "tolist") else given
     values = given if isinstance(given, Iterable) and not isinstance(given, str) else [given]
     index = {str(name): i for i, name in enumerate(ids)}

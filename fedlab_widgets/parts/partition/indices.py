@@ -14,6 +14,7 @@ from torch import Tensor
 from ...core.data.client_data import Data, Unlabelled
 from ...core.errors import BadInput
 from ...core.spec.part import part
+from ...readers.user_arrays import as_array
 from .base import Partition
 
 if TYPE_CHECKING:
@@ -107,7 +108,7 @@ class Indices(Partition):
 
 def _integers(values: Any, client: int) -> tuple[int, ...]:
     values = values.indices if isinstance(values, torch.utils.data.Subset) else values
-    array = np.asarray(sorted(values) if isinstance(values, (set, frozenset)) else values)
+    array = as_array(sorted(values) if isinstance(values, (set, frozenset)) else values)
     # Whole floats are common: np.concatenate onto an empty array produces them.
     if array.ndim != 1 or array.dtype.kind not in "iuf" or (array != array.round()).any():
         raise PydanticCustomError("worded", "{text}", {

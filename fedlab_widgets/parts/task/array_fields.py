@@ -8,32 +8,15 @@ from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
-import torch
 
 from ...core.data.targets import MOST_LABELS, is_continuous
 from ...core.errors import BadInput
 from ...core.identifiers import clean, match
-from ...readers.tables.table_limits import require_memory
+from ...readers.user_arrays import as_array, require_room
 from .criteria import BINARY, CATEGORICAL, is_standard
 from .objective import Options
 
 LARGE_TARGET = 10   # regression targets beyond this make training with squared error unstable
-
-
-def as_array(values: Any) -> np.ndarray:
-    if isinstance(values, torch.Tensor):
-        return values.detach().cpu().numpy()
-    if hasattr(values, "toarray"):   # sparse, from scikit-learn
-        _require_room("a sparse matrix", values.shape, values.dtype.itemsize)
-        return values.toarray()
-    array = np.asarray(values)
-    may_hide_gaps = array.dtype.kind == "U" and isinstance(values, (list, tuple)) and "nan" in array
-    return np.array(values, dtype=object) if may_hide_gaps else array
-
-
-def _require_room(what: str, shape: tuple[int, ...], itemsize: int) -> None:
-    require_memory(itemsize * math.prod(shape), f"{what} of shape {list(shape)}, stored densely,",
-                   "use fewer samples or features, or give fl.from_datasets a Dataset that loads them one by one")
 
 
 def features(field: str, values: Any) -> tuple[np.ndarray, bool]:
@@ -41,7 +24,7 @@ def features(field: str, values: Any) -> tuple[np.ndarray, bool]:
     try:
         given = values if hasattr(values, "toarray") else as_array(values)
         if hasattr(given, "toarray") or given.dtype != np.float32 or not given.flags.c_contiguous:
-            _require_room(field, given.shape, 4)
+            require_room(field, given.shape, 4)
         x = np.ascontiguousarray(as_array(given.astype(np.float32)) if hasattr(given, "toarray") else given, np.float32)
     except BadInput:
         raise

@@ -16,6 +16,7 @@ from ...readers.report import warn_user
 from ...readers.samples.sample_table import SampleTable, declared_order
 from ...readers.samples.splitting import Splitting, without_gaps
 from ...readers.unlabelled import is_unlabelled
+from ...readers.user_arrays import without_tensors
 from .array_fields import features, per_sample
 from .arrays import UNTITLED, Arrays, earlier_read_as
 from .objective import Options
@@ -101,6 +102,7 @@ def from_arrays(
         >>> task.shape, task.labels
         ((20, 20), ('0', '1'))
     """
+    test, validation, split_by_time, split_by_id = map(without_tensors, (test, validation, split_by_time, split_by_id))
     options = Options(kind, loss, metrics, higher_is_better, output, probabilities, class_axis, positive)
     x, integer_inputs = features("X", X)
     table = SampleTable(

@@ -33,6 +33,7 @@ from ...readers.torch_data.dataset_reader import Reader, is_hugging_face
 from ...readers.torch_data.dataset_source import DatasetSource
 from ...readers.torch_data.sample_origins import origins
 from ...readers.unlabelled import is_unlabelled, links, marker_notes
+from ...readers.user_arrays import as_array
 from . import array_fields
 from .dataset_request import COLUMNS, Request
 from .dataset_scan import HELD_OUT, Scan, spot_check
@@ -141,7 +142,7 @@ class Contents:
         rows = np.arange(len(self.positions))
         with seeded(0):
             batches = (self.source.read(rows[some]) for some in self.source.batches(rows))
-            found = np.concatenate([splits.sample_hashes(*map(array_fields.as_array, batch)) for batch in batches])
+            found = np.concatenate([splits.sample_hashes(*map(as_array, batch)) for batch in batches])
         if self.request.split_by_id is True:
             return found
         contents = np.column_stack([found.view(np.int64), self.group[rows]])
@@ -290,9 +291,9 @@ class Contents:
         owners = getattr(self.request, argument.removesuffix("_group") if argument.endswith("_group") else "data")
         if isinstance(given, Mapping) and isinstance(owners, Mapping) and given.keys() == owners.keys():
             given = [given[name] for name in owners]
-        if isinstance(given, (list, tuple)) and given and np.ndim(given[0]):
-            given = np.concatenate([array_fields.as_array(values) for values in given])
-        values, sizes = array_fields.as_array(given), [reader.size for reader in readers]
+        if isinstance(given, (list, tuple)) and given and as_array(given[0]).ndim:
+            given = np.concatenate([*map(as_array, given)])
+        values, sizes = as_array(given), [reader.size for reader in readers]
         if values.shape == (sum(sizes),):
             each = np.split(values, np.cumsum(sizes)[:-1])
             return np.concatenate([its[reader.positions] for its, reader in zip(each, readers, strict=True)])
@@ -353,7 +354,7 @@ class Contents:
         if is_open and self.source.sample_shape:
             with seeded(0):
                 first: list[Any] = [self.source.read(rows)[0] for rows in self.source.batches(np.arange(trained)[:18])]
-            if has_windows(array_fields.as_array(torch.cat(first).unsqueeze(-1).flatten(1).float()).T):
+            if has_windows(as_array(torch.cat(first).unsqueeze(-1).flatten(1).float()).T):
                 self.notes.append(leak_note("the samples are overlapping windows", "split_by_time"))
         named = {"target": self.fields["labels"], "group": self.fields["groups"], "client": self.client_names}
         self.notes += [note for field, names in named.items() for note in alike(field, names)]

@@ -26,7 +26,7 @@ from ...readers.torch_data.batch_format import BatchFormat, fields_of, key_in
 from ...readers.torch_data.dataset_reader import is_hugging_face
 from ...readers.torch_data.dataset_source import DatasetSource
 from ...readers.torch_data.originals import are_pixels
-from .array_fields import as_array
+from ...readers.user_arrays import as_array
 
 MAX_TARGETS = 2**24   # values of vector targets that are kept
 SPOT_CHECKS = 32

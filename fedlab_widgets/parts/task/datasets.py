@@ -27,6 +27,7 @@ from ...readers.client_names import meaningful_names
 from ...readers.features import raw_inputs
 from ...readers.features.raw_inputs import RawInputs
 from ...readers.torch_data.originals import image_format
+from ...readers.user_arrays import without_tensors
 from .array_fields import LARGE_TARGET, named_classes, scaling
 from .base import Batching
 from .dataset_contents import Contents
@@ -261,7 +262,8 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
         ('classification', ('north', 'south'), (40, 3))
     """
     options = Options(kind, loss, metrics, higher_is_better, output, probabilities, class_axis, positive)
-    masks = {name: given for name, given in {"test": test, "validation": validation}.items() if splits.is_mask(given)}
+    classes, held_out = without_tensors(classes), without_tensors({"test": test, "validation": validation})
+    masks = {name: given for name, given in held_out.items() if splits.is_mask(given)}
     validation_set = None
     if "validation" in masks:
         validation = 0

@@ -25,6 +25,7 @@ from ...readers.samples.sample_keys import is_given
 from ...readers.samples.sample_table import SampleTable
 from ...readers.samples.splitting import Splitting
 from ...readers.unlabelled import is_unlabelled
+from ...readers.user_arrays import without_tensors
 from .arrays import Arrays, earlier_read_as, rows_of
 from .folder_arrays import as_stored
 from .objective import Options
@@ -124,6 +125,7 @@ def from_folder(
         >>> task.title, task.shape, task.labels
         ('skies', (20, 1, 28, 28), ('day', 'night'))
     """
+    test, validation, split_by_time, split_by_id = map(without_tensors, (test, validation, split_by_time, split_by_id))
     folder = _checked_folder(path)
     reading = ReadOptions(_checked_size(size), colour, _checked_bits(bits), label, client)
     objective = Options(**options)

@@ -17,6 +17,7 @@ from ...readers.tables import client_tables
 from ...readers.tables.declared_schema import Schema
 from ...readers.tables.read_table import load_table
 from ...readers.tables.table import Table
+from ...readers.user_arrays import without_tensors
 from ...stored import earlier_tables
 from .arrays import Arrays, earlier_read_as, put_schema, schema_of
 from .declared_frame import declared_task
@@ -135,6 +136,7 @@ def from_frame(
         >>> print(task.report)
         20 rows were read and 20 are used. Features from the other columns: 1.
     """
+    test, validation, split_by_time, split_by_id = map(without_tensors, (test, validation, split_by_time, split_by_id))
     choices = {
         "outcome": outcome,
         "favourable": favourable,
@@ -224,6 +226,7 @@ def from_file(path: Any, outcome: Any = None, **choices: Any) -> Arrays:
         >>> from_file(path, outcome="paid").labels
         ('no', 'yes')
     """
+    choices = without_tensors(choices)
     how: dict[str, Any] = {key: choices.pop(key) for key in ("names", "encoding", "sheet") if key in choices}
     test, validation = choices.get("test"), choices.get("validation")
     joining = {"outcome": outcome} | {key: choices.pop(key) for key in ("join", "how") if key in choices}

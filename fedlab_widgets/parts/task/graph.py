@@ -13,6 +13,7 @@ from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.spec.keywords import keyword_hints
 from ...readers import splits
+from ...readers.user_arrays import as_array, without_tensors
 from .array_reader import from_arrays
 from .arrays import Arrays
 
@@ -53,13 +54,13 @@ def from_graph(edges: Any, features: Any, labels: Any, client: Any, name: str = 
         >>> from_graph(ring, np.eye(12), np.arange(12) % 2, client=np.arange(12) // 6).shape
         (12, 12)
     """
-    x, pairs, holder = _numbers("features", features), _numbers("edges", edges), np.asarray(client)
+    x, pairs, holder = _numbers("features", features), _numbers("edges", edges), as_array(client)
     if x.ndim != 2 or not len(x):
         raise BadInput(f"features has shape {x.shape}; pass one row per node, as [nodes, features]")
     if not np.isfinite(x).all():
         raise BadInput("features has missing or infinite values; impute them, because they would propagate to "
                        "neighbouring nodes")
-    for field, values in (("labels", np.asarray(labels)), ("client", holder)):
+    for field, values in (("labels", as_array(labels)), ("client", holder)):
         if values.shape[:1 if field == "labels" else None] != (len(x),):
             raise BadInput(f"{field} has shape {values.shape}, but features has {len(x)} nodes; pass one value per "
                            "node")
@@ -82,6 +83,7 @@ def from_graph(edges: Any, features: Any, labels: Any, client: Any, name: str = 
         raise BadInput(f"neighbours = {neighbours!r} must be a positive integer, or None for propagated features")
     graph = torch.tensor(np.ascontiguousarray(x)), torch.from_numpy(inside)
     seen = around(*graph) if neighbours is None else neighbourhoods(*graph, int(neighbours))
+    test, validation = without_tensors(test), without_tensors(validation)
     test = test if splits.is_share(test) else splits.mask_of(test, len(x), "")
     validation = validation if splits.is_share(validation) else splits.mask_of(validation, len(x), "", "validation")
     task = from_arrays(seen.numpy(), labels, client=client, name=name, test=test, validation=validation, **options)
@@ -123,6 +125,6 @@ def neighbourhoods(x: Tensor, edges: Tensor, most: int) -> Tensor:
 
 def _numbers(field: str, values: Any) -> np.ndarray:
     try:
-        return np.asarray(values.toarray() if hasattr(values, "toarray") else values, dtype=np.float64)
+        return np.asarray(as_array(values), dtype=np.float64)
     except (TypeError, ValueError) as error:
         raise BadInput(f"{field} contains non-numeric values ({error}); pass an array of numbers") from None

@@ -26,6 +26,7 @@ from ...readers.text.text_formats import Format
 from ...readers.text.text_input import read_corpus
 from ...readers.text.text_samples import data_of, token_samples
 from ...readers.text.tokenizer import portable_name
+from ...readers.user_arrays import without_tensors
 from ...stored import earlier_texts
 from . import array_fields, arrays
 from .array_reader import from_arrays
@@ -252,6 +253,7 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
         >>> from_texts(["a fine day", "a dull day"] * 5, ["good", "bad"] * 5).labels
         ('bad', 'good')
     """
+    labels, client, test, validation, options = map(without_tensors, (labels, client, test, validation, options))
     if tokenizer is not None:
         others = (options.pop(key, None) for key in ("group", "unlabelled", "split_by_time", "split_by_id"))
         columns = Columns(column, responses, labels, client, *others)

@@ -14,6 +14,7 @@ from torch.utils import data as torch_data
 
 from ...core.errors import BadInput
 from ...core.random.rng import seeded
+from ..user_arrays import as_array
 from .originals import OriginalField, as_original, sample_fields
 
 
@@ -67,7 +68,7 @@ class Reader:
             raise BadInput(f"{name} is empty. Give it samples or remove it.")
         self.indices = self._checked(self.positions, dataset)
         while type(dataset) is torch_data.Subset:
-            self.indices = self._checked(np.asarray(dataset.indices)[self.indices], dataset.dataset)
+            self.indices = self._checked(as_array(dataset.indices)[self.indices], dataset.dataset)
             dataset = dataset.dataset
         self.stored = dataset   # before any change of format, which makes a new object
         self.images: list[str] = []
@@ -117,9 +118,9 @@ class Reader:
         self.batch_size, self.drop_last = getattr(batches, "batch_size", None), getattr(batches, "drop_last", False)
         sampler: Any = batches.sampler if type(batches) is torch_data.BatchSampler else batches
         if type(sampler) is torch_data.SubsetRandomSampler:
-            return np.sort(np.asarray(sampler.indices))
+            return np.sort(as_array(sampler.indices))
         if isinstance(sampler, (list, tuple, range, np.ndarray, Tensor)) and sampler is not batches:
-            return np.sort(np.asarray(sampler))
+            return np.sort(as_array(sampler))
         whole = type(sampler) in (torch_data.SequentialSampler, torch_data.RandomSampler)
         if not whole or getattr(sampler, "replacement", False) or len(sampler) != len(sampler.data_source):
             self.notes.append(f"The order and weights of {type(sampler).__name__} are not kept: each epoch visits "
@@ -127,7 +128,7 @@ class Reader:
         if whole:
             return np.arange(len(sampler.data_source))
         if isinstance(sampler, torch_data.WeightedRandomSampler):
-            return np.flatnonzero(sampler.weights.numpy())
+            return np.flatnonzero(as_array(sampler.weights))
         if not hasattr(sampler, "__len__"):
             raise BadInput(f"{self.name} has a sampler without a length. Pass a Subset with the client's samples.")
         with seeded(0):

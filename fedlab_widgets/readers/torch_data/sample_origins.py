@@ -9,6 +9,7 @@ import numpy as np
 import torch
 from torch.utils import data as torch_data
 
+from ..user_arrays import as_array
 from .dataset_reader import is_hugging_face
 
 MEMORY, OBJECTS = 0, 1   # stores whose positions are addresses; any other store is itself an address
@@ -35,7 +36,7 @@ def _places(dataset: Any, indices: np.ndarray) -> np.ndarray:
     """The store and the position in it [n, 2] of each sample."""
     store, indices = id(dataset), indices.astype(np.int64) % len(dataset)
     if isinstance(dataset, torch_data.Subset) and len(dataset) == len(dataset.indices):
-        return _places(dataset.dataset, np.asarray(dataset.indices)[indices])
+        return _places(dataset.dataset, as_array(dataset.indices)[indices])
     if isinstance(dataset, torch_data.ConcatDataset) and len(dataset) == dataset.cumulative_sizes[-1]:
         starts = np.array([0, *dataset.cumulative_sizes])
         which, places = starts.searchsorted(indices, "right") - 1, np.empty((len(indices), 2), np.int64)

@@ -16,6 +16,7 @@ from ...core.identifiers import matcher
 from ...core.random.rng import seeded
 from ...core.world import World
 from ...engine.metrics.scoring import recorded_metrics
+from ...readers.user_arrays import without_tensors
 from .final_model import FinalModel
 from .predict import input_batches, sample_offsets
 
@@ -24,7 +25,7 @@ from .predict import input_batches, sample_offsets
 def evaluate(model: FinalModel, world: World, x: Any, y: Any, group: Any) -> dict[str, float]:
     """See `Run.evaluate`. The world has the task, with its loss and metrics."""
     task, data = world.task, world.data
-    targets = _targets(y, data)
+    targets = _targets(without_tensors(y), data)
     batches, group = input_batches(model, x, group)
     offsets = sample_offsets(model, group, len(targets))
     scores = Scores(recorded_metrics(world), data)

@@ -21,7 +21,6 @@ from ...core.data.thresholds import with_thresholds
 from ...core.errors import BadInput
 from ...core.random.rng import seeded
 from ...parts.net.special_modules import TextReader
-from ...parts.task.array_fields import as_array
 from ...parts.task.base import Task
 from ...parts.task.datasets import Datasets
 from ...parts.task.language import is_tokenised
@@ -34,6 +33,7 @@ from ...readers.text.tokenizer import pad_id, tokenizer_of
 from ...readers.torch_data.batch_format import BatchFormat
 from ...readers.torch_data.dataset_reader import Reader, is_dataset, is_hugging_face
 from ...readers.torch_data.dataset_source import DatasetSource
+from ...readers.user_arrays import as_array, without_tensors
 from .backbone import new_features
 from .final_model import FinalModel
 from .new_rows import group_indices, prepared, with_pixels
@@ -119,6 +119,7 @@ def input_batches(model: FinalModel, x: Any, group: Any) -> tuple[Iterator[tuple
     Each batch says whether it holds one sample twice, because a bare `squeeze()` would drop the axis of a single one.
     """
     net, task, shape = model.net, model.task, model.row_shape
+    x, group = without_tensors(x), without_tensors(group)
     if isinstance(net, TextReader) or task.has_byte_texts and not model.backbone:
         shape = [] if isinstance(net, TextReader) else shape   # a language model reads texts of any length
         x = _encoded(x, shape)

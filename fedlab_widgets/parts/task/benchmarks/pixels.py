@@ -2,11 +2,11 @@
 
 from typing import Any
 
-import numpy as np
 import torch
 from torch import Tensor
 
 from ....core.errors import BadInput
+from ....readers.user_arrays import as_array
 
 ROUNDING = 1e-4
 
@@ -14,7 +14,7 @@ ROUNDING = 1e-4
 def unit_pixels(images: Any) -> Tensor:
     """Return images as float32. Raises BadInput unless all values are between 0 and 1."""
     if not isinstance(images, Tensor):
-        images = torch.from_numpy(np.array(images))
+        images = torch.from_numpy(as_array(images).copy())
     pixels = images.float()
     in_range = (pixels >= -ROUNDING) & (pixels <= 1 + ROUNDING)
     if not in_range.all():
