@@ -9,6 +9,7 @@ TARGETS = {
     "leaderboards": "missing or stale baselines of the leaderboards",
     "recipes": "missing measurements of the recipes, then the catalogue and its figures (*)",
     "reference": "the index of parts, the editors' stub, reference pages and lists of references (default)",
+    "grid": "how each of the user's objects ends with each option, in tests/experiments/own_objects.toml",
     "results": "the figures of results.md, from measurements.toml (*)",
     "manual": "what the Python blocks of the manual and the README print and draw (*)",
     "screenshots": "the lab's screenshots and the README's animation (*)",
