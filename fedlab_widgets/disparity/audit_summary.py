@@ -14,7 +14,6 @@ import base64
 import html
 import itertools
 import math
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import date
 from pathlib import Path
@@ -25,7 +24,7 @@ from ..core.errors import BadInput
 from ..core.spec.bibliography import expand
 from ..core.user_files import write_files
 from ..core.version import __version__
-from ..drawing.figure import PATIENCE, _font
+from ..drawing.figure import PATIENCE, _font, in_chrome
 from ..drawing.html_table import Cell, Row, html_table, tag
 from ..drawing.short_names import shortened
 from ..readers.tables.person_columns import are_personal, is_about_persons
@@ -323,18 +322,7 @@ def parts(reading: Reading) -> str:
 
 def _printed(text: str) -> bytes:
     """The page as PDF. Raises BadInput where Chrome does not print."""
-    from choreographer.errors import BrowserDepsError, BrowserFailedError, ChromeNotFoundError
-
-    way = "or save it as .html, which prints on two pages from any browser"
-    with ThreadPoolExecutor(1) as aside:   # a notebook's own thread has a loop already
-        try:
-            return aside.submit(asyncio.run, _print(text)).result()
-        except ChromeNotFoundError:
-            raise BadInput("saving a .pdf requires Chrome or Chromium, and neither was found; install one (for example "
-                           f"with plotly_get_chrome), {way}") from None
-        except (BrowserFailedError, BrowserDepsError, TimeoutError) as error:
-            why = str(error.args[0])[:120] if error.args else f"no response in {PATIENCE} s"
-            raise BadInput(f"Chrome could not print the .pdf ({why}); try again, {way}") from None
+    return in_chrome(_print(text), "pdf", "or save it as .html, which prints on two pages from any browser")
 
 
 async def _print(text: str) -> bytes:

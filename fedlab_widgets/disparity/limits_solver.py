@@ -18,6 +18,8 @@ import numpy as np
 from scipy import sparse
 from scipy.sparse.linalg import splu
 
+from .pid_solver import _ratio
+
 FREE, CONE, ZERO = "free", "cone", "zero"
 LOG2 = np.log(2)
 BOXED = ("t", "w", "h", "q", "g", "v")   # the variables that lie in [0, 1]; only the cones' r do not
@@ -258,7 +260,3 @@ def _kl(h, q):
 def _entropy(p):
     p = p[p > 0]
     return float(-(p * np.log2(p)).sum())
-
-
-def _ratio(over, under):
-    return np.divide(over, under, out=np.zeros_like(over), where=under > 0)

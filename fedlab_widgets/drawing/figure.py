@@ -6,7 +6,7 @@ import asyncio
 import base64
 import json
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from html import escape, unescape
 from pathlib import Path
@@ -150,13 +150,16 @@ def drawings(figures: list[Figure], inches: float) -> list[str]:
 def _pictures(figures: Iterable[Figure], kind: str, inches: float, keep: Callable[[Figure, bytes], None],
               said: Callable[[Figure], None] = lambda figure: None, dpi: float = DOTS) -> None:
     """Draw the figures one after the other and hand each to `keep`. Raises BadInput where Chrome does not draw."""
+    in_chrome(_drawn(figures, kind, inches, keep, said, dpi), kind, "or save it as .html, which needs no browser")
+
+
+def in_chrome(work: Coroutine, kind: str, way: str):
+    """The result of work that makes a file of this kind in Chrome. If Chrome fails, BadInput offers another `way`."""
     from choreographer.errors import BrowserDepsError, BrowserFailedError, ChromeNotFoundError
 
-    way = "or save it as .html, which needs no browser"
     with ThreadPoolExecutor(1) as aside:   # a notebook's own thread has a loop already
-        drawn = aside.submit(asyncio.run, _drawn(figures, kind, inches, keep, said, dpi))
         try:
-            drawn.result()
+            return aside.submit(asyncio.run, work).result()
         except ChromeNotFoundError:
             raise BadInput(f"saving a .{kind} requires Chrome or Chromium, and neither was found; install one (for "
                            f"example with plotly_get_chrome), {way}") from None

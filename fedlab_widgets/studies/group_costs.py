@@ -11,7 +11,7 @@ import numpy as np
 
 from ..disparity.group_gaps import FEW
 from ..engine.metrics.evaluation import accuracies
-from ..runs.comparison.rule import Effect, least_sampling_error, over_seeds, with_least_error
+from ..runs.comparison.rule import Effect, binomial_error, over_seeds, with_least_error
 from ..runs.report.run_metrics import Metric
 
 WORST, MEAN = "worst client", "mean client"
@@ -89,7 +89,7 @@ def paired_changes(before: Mapping[int, Mapping[Key, Score]],
 
 def _with_sampling_error(effect: Effect, changes: Sequence[Change], comparisons: int = 1) -> Effect:
     """Apply the rule's lower bound to an effect that rests on several groups, whose sampling errors are independent."""
-    error = math.hypot(*(least_sampling_error(change.mean, change.samples) for change in changes))
+    error = math.hypot(*(binomial_error(change.mean, change.samples) for change in changes))
     return with_least_error(effect, error, comparisons)
 
 

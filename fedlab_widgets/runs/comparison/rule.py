@@ -116,7 +116,7 @@ def over_seeds(
         before: The first result's value for each seed.
         after: The second result's, for the same seeds. A seed with a NaN on either side is left out.
         samples: For a fraction, the number of held-out samples behind it. Seeds share them, so however well the seeds
-            agree, the interval is never narrower than `least_sampling_error` allows.
+            agree, the interval is never narrower than `binomial_error` allows.
         comparisons: The number of comparisons that share the error rate of 5% (Bonferroni).
 
     Returns:
@@ -143,9 +143,7 @@ def over_seeds(
     differences = second - first
     margin = quantile(seeds - 1, comparisons) * differences.std(ddof=1) / math.sqrt(seeds)
     effect = Effect(metric, *means, float(margin))
-    return (
-        with_least_error(effect, least_sampling_error(effect.difference, samples), comparisons) if samples else effect
-    )
+    return with_least_error(effect, binomial_error(effect.difference, samples), comparisons) if samples else effect
 
 
 def with_least_error(effect: Effect, error: float, comparisons: int = 1) -> Effect:
@@ -259,14 +257,13 @@ def of_totals(metric: Metric, before: Values, after: Values) -> Effect:
     return Effect(metric, float(before[-1]), float(after[-1]), float(margin))
 
 
-def least_sampling_error(difference: float, samples: float) -> float:
-    """A lower bound on the standard error of a difference between two fractions of the same samples.
+def binomial_error(fraction: float, samples: float) -> float:
+    """The standard error of a fraction, with two successes and two failures added so that it is never 0.
 
-    A net change of d means that at least that fraction of the predictions changed. Two changed and two unchanged
-    samples are added, so that no change among few samples is not taken as certain.
+    For a difference on the same samples it is a lower bound, since at least that fraction of the predictions changed.
     """
-    changed = (min(abs(difference), 1) * samples + 2) / (samples + 4)
-    return math.sqrt(changed * (1 - changed) / (samples + 4))
+    adjusted = (min(abs(fraction), 1) * samples + 2) / (samples + 4)
+    return math.sqrt(adjusted * (1 - adjusted) / (samples + 4))
 
 
 def with_sign_test(effect: Effect, samples: int, comparisons: int = 1) -> Effect:

@@ -21,7 +21,7 @@ from ..report.primary_metric import client_values
 from ..report.run_metrics import BALANCED, GAPS, IN_BITS, Metric
 from ..report.wider_intervals import design_effect
 from .record import Record
-from .rule import quantile
+from .rule import binomial_error, quantile
 
 OF_GROUPS = ("worst_group", "group_gap")
 
@@ -73,12 +73,6 @@ def _has_maximum_one(record: Record, name: str, value: float) -> bool:
 def _as_loss(record: Record, name: str, value: float) -> float:
     """A metric's distance from its best value, as 1 - R² is."""
     return 1 - value if _has_maximum_one(record, name, value) else abs(value)
-
-
-def binomial_error(fraction: float, samples: float) -> float:
-    """With two successes and two failures added, so that it is not 0 for a fraction of 0 or 1."""
-    adjusted = (min(abs(fraction), 1) * samples + 2) / (samples + 4)
-    return math.sqrt(adjusted * (1 - adjusted) / (samples + 4))
 
 
 def client_scores(record: Record, round: int) -> dict[int, tuple[float, float]]:

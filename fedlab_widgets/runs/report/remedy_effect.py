@@ -21,8 +21,7 @@ from ...core.language import translate
 from ...disparity.gap_limits import best_within
 from ...disparity.group_gaps import FEW, Rate, criterion_gaps, exact_limits, too_small, wilson
 from ...experiments.remedies import remedies
-from ..comparison.rule import RECENT, of_single_runs, quantile
-from ..comparison.sampling_error import binomial_error
+from ..comparison.rule import RECENT, binomial_error, of_single_runs, quantile
 from ..store.run_folder import SPEC
 from ..store.run_list import _read, _settings, began
 from ..store.stored_run import StoredRun
