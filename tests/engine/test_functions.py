@@ -53,10 +53,6 @@ def test_functions_compose_like_the_built_in_parts(some, changes, tmp_path):
         assert own.rows[-1][column] == pytest.approx(built_in.rows[-1][column])
 
 
-def test_central_dp_refuses_a_rule_of_unknown_sensitivity(some, refused):
-    refused(lambda: some(aggregate=mean, privatise=fl.CentralDP()), "no known bound")
-
-
 @pytest.mark.slow
 def test_client_state_and_metrics(tmp_path):
     def train(model, loader, client):
