@@ -16,6 +16,7 @@ from .auto import AUTO, auto_names, set_auto, with_auto, written_default
 from .part import Part
 
 LOCAL_WORK = ("epochs", "steps", "batch")   # these mean the same in every optimiser
+INERT_MEMBERS = {"name", "label", "when", "phrase", "model_config", "_abc_impl"}   # they change no result
 
 
 def in_setting(part: Part) -> bool:
@@ -96,7 +97,17 @@ def with_method_of(part: Part, given: Part, default: Part) -> Part | None:
     whole = on_setting(_with(own, {name: value for name, value in given if name in named}), given, default)
     kept = setting_of(whole, default)
     expected = given.model_copy(update={name: value for name, value in kept if name in auto_names(given)})
-    return whole if kept == expected else None
+    if kept == expected:
+        return whole
+    return None if defining_class(part) is type(part) else given   # other defaults alone are no method to keep
+
+
+def defining_class(part: Part) -> type[Part]:
+    """A part's class, or the setting's class of which that only changes defaults."""
+    cls, owner = type(part), _declaring(part)
+    added = {name for base in {*cls.__mro__} - {*owner.__mro__} for name in vars(base) if not name.startswith("__")}
+    adds_nothing = added <= INERT_MEMBERS and cls.model_fields.keys() == owner.model_fields.keys()
+    return owner if adds_nothing and vars(owner).get("in_setting") else cls
 
 
 def _shared_values(part: Part) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from pydantic import Field
 from ...core.errors import BadInput
 from ...core.spec.auto import as_written, auto_names, auto_values, set_auto, with_computed
 from ...core.spec.part import OMIT_DEFAULT
+from ...core.spec.sharing import defining_class
 from .adam import Adam
 from .adamw import AdamW
 from .optimiser import Optimiser
@@ -19,7 +20,6 @@ if TYPE_CHECKING:
     from .private_sgd import PrivateSGD
 
 RULES: dict[str, Optimiser] = {"sgd": SGD(), "adam": Adam(), "adamw": AdamW()}
-NO_EFFECT_ON_STEPS = {"name", "label", "when", "phrase", "model_config", "_abc_impl"}  # members of a subclass
 
 
 def field_of(rule: str, name: str) -> Any:
@@ -27,13 +27,6 @@ def field_of(rule: str, name: str) -> Any:
     field = type(RULES[rule]).model_fields[name]
     bounds = {key: value for bound in field.metadata for key, value in asdict(bound).items()}
     return Field(field.default, description=field.description, json_schema_extra=OMIT_DEFAULT, **bounds)
-
-
-def _steps_are_known(cls: type[Optimiser]) -> bool:
-    """Whether a class states its `_private_fields`, or changes only the defaults of one that does."""
-    stating = next((base for base in cls.__mro__ if "_private_fields" in vars(base)), Optimiser)
-    added = {name for base in {*cls.__mro__} - {*stating.__mro__} for name in vars(base) if not name.startswith("__")}
-    return added <= NO_EFFECT_ON_STEPS and cls.model_fields.keys() == stating.model_fields.keys()
 
 
 def with_noise(optimiser: Optimiser, privacy: dict[str, Any]) -> PrivateSGD:
@@ -46,11 +39,12 @@ def with_noise(optimiser: Optimiser, privacy: dict[str, Any]) -> PrivateSGD:
             "eps on the optimiser"
         )
     privacy = PrivateSGD._by_field((), privacy)
-    if not _steps_are_known(type(optimiser)):
+    stated = vars(defining_class(optimiser)).get("_private_fields")  # a subclass with code may step otherwise
+    if stated is None:
         raise BadInput(
             f"DP-SGD cannot take the steps of {type(optimiser).__name__}; call private() on fl.SGD, fl.Adam or fl.AdamW"
         )
-    settings = as_written(optimiser) | optimiser._private_fields
+    settings = as_written(optimiser) | stated
     if settings["clip"] is None:
         del settings["clip"]
     for names in PrivateSGD.alternatives:
