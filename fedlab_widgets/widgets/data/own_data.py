@@ -53,7 +53,6 @@ class YourFile(w.VBox):
     """
 
     def __init__(self, on_task: OnTask):
-        self.edited = False   # whether anything changed since the last task was made
         self.on_task, self.plan, self._quiet, self._mutex = on_task, None, False, threading.RLock()
         wide = w.Layout(width="auto", min_width="0")
         self.wide = wide
@@ -139,8 +138,6 @@ class YourFile(w.VBox):
             read_from(task, files.location)
         self.uploads_in_use = [*files.uploads] if files else []
         self.on_task(task, Natural() if how["client"] is not None and task.names_clients else None)
-        with self._mutex:   # the user may have gone on editing meanwhile
-            self.edited = table is not self.chooser.table or (how, keep) != (self._roles(), self.keep.value)
         is_shown = html.escape(str(task.report)) in self.counts.value
         self.status.say(f"In use: {name}." if is_shown else f"In use: {name}. {task.report}")
 
@@ -151,19 +148,17 @@ class YourFile(w.VBox):
         with self._mutex:
             self.photos = self.plan = photos
             self.choices.children, self.counts.value = photos.rows, photos.about
-            self.edited, self.button.disabled, self.below.layout.display = True, False, None
+            self.button.disabled, self.below.layout.display = False, None
             self.status.say("")
         return True
 
     def _photo_choice(self) -> None:
-        self.edited = True
         if self.photos is not None:
             self.counts.value = self.photos.about
 
     def _use_photos(self, task: Arrays) -> None:
         self.uploads_in_use = []
         self.on_task(task, Natural() if task.names_clients else None)
-        self.edited = False
         self.status.say(f"In use: {task.title}.")
 
     @property
@@ -261,7 +256,7 @@ class YourFile(w.VBox):
             self.kind.value, self._rows)
         self.outcome.description, self.client.description = (
             ("Item column", "User column") if self._ranks else ("Target", "Client column"))
-        self.plan, self.edited = None, True
+        self.plan = None
         self.status.guarded(self._plan)
         self.button.disabled = self.plan is None
         self.counts.value = self._counts() if self.plan is not None else ""

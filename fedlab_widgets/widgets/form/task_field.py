@@ -82,7 +82,7 @@ class TaskField(PartField):
             self._downloaded()
             if self.path in self.host.waiting:
                 raise BadInput(self.host.waiting[self.path][1])
-        elif self._opened or self.host.experiment.task == self._from_file and self.panel.edited:
+        elif self._opened:
             self.panel.require_file()
             self.panel.use()
 

@@ -231,7 +231,7 @@ def test_another_data_set_takes_a_partition_that_it_can_have(form, name, partiti
     assert said not in text(field.says).lower()
 
 
-def test_a_file_waits_for_its_target_and_start_applies_later_edits(form):
+def test_a_file_waits_for_its_target_and_start_applies_the_open_form(form):
     start, field = form.experiment, form.field("task")
     choose(form, "Your file…")
     sent(field.panel, "people.csv", CSV, target=None)
@@ -242,6 +242,7 @@ def test_a_file_waits_for_its_target_and_start_applies_later_edits(form):
     field.panel.outcome.value = "readmitted"
     first = form.settings.current()
     assert (first.task.labels, first.partition) == (("no", "yes"), fl.Natural())
+    choose(form, "Your file…")
     field.panel.sensitive.value = NOTHING   # after the data were used
     assert form.experiment.task.groups == first.task.groups != form.settings.current().task.groups
     field.panel.client.value = "hospital"
