@@ -27,7 +27,7 @@ class Axis:
     Attributes:
         key: That of the control, or the path of a number. Without one, the values are whole experiments.
         entries: All that a menu offers, by name; empty for a number.
-        clients: Their number, if the values are shares of it. A share must be whole clients.
+        clients: The number of included ones, if the values are shares of it. A share must be whole clients.
     """
 
     key: str

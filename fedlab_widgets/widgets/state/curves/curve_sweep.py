@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from ....core.errors import BadInput
+from ....core.language import translate
 from ....core.spec.part import parts_in
 from ....core.types import Interrupted, Stop
 from ....core.user_code.user_objects import refreshed, runs_user_code
@@ -30,6 +31,7 @@ from ....studies.response.plots import NO_PRIVACY
 from ....studies.sweep_grid import Grid, by_name, slug, why_sweep_is_outdated
 from ....studies.sweep_open import open_sweep
 from ....studies.sweep_results import Sweep
+from ..settings.client_roles import client_count, ids, keeps_roles, malicious
 from ..settings.first_screen import outcome
 from ..settings.menu_words import in_menu_words
 from ..settings.settings import Settings
@@ -58,13 +60,16 @@ class CurveSweep:
         self._curve: tuple[object, Curve] = None, Curve("", {})
 
     def experiment(self, name: str) -> Experiment:
-        """What setting the control to a value gives. Raises BadInput if the lab would refuse it."""
+        """What setting the control to a value gives. Raises BadInput if that is refused, or loses a client's role."""
         if not self.axis.key:
             return self.axis.values[name]
         if name in self._known:
             return self._known[name]
         key, value = ("privatise", "") if name == NO_PRIVACY else (self.axis.key, self.axis.values[name])
-        return outcome(self.draft, key, value).experiment
+        e = outcome(self.draft, key, value).experiment
+        if key != "method" and not keeps_roles(self.settings, client_count(e)):  # a baseline may pool the clients
+            raise BadInput(translate("Too few clients are left to keep the excluded and malicious ones."))
+        return e
 
     @property
     def path(self) -> Path | None:
@@ -75,12 +80,17 @@ class CurveSweep:
         """Try each value, and choose a folder that is not `taken`. Raises Interrupted if it is stopped."""
         if self.cells or self.refusals:
             return
-        cells, refusals = {}, {}
+        cells: dict[str, Experiment] = {}
+        refusals, trained = {}, []
         for name in self.axis.values:
             if stop():
                 raise Interrupted
             try:
-                cells[name] = cut(self.experiment(name)).changed(seed=self.settings.seed)
+                cell = cut(self.experiment(name)).changed(seed=self.settings.seed)
+                if (drawn := _with_attackers_drawn(cell)) in trained and name not in self._known:
+                    raise BadInput(translate("It trains the same as “{name}”.", name=[*cells][trained.index(drawn)]))
+                cells[name] = cell
+                trained.append(drawn)
             except BadInput as error:
                 refusals[name] = in_menu_words(str(error), self.settings)
         if cells:
@@ -181,6 +191,13 @@ class StoredCurve(CurveSweep):
 
     def _sweep(self) -> Sweep | None:
         return self._stored if self.ended else None
+
+
+def _with_attackers_drawn(e: Experiment) -> Experiment:
+    """For comparisons only: two shares that round to the same clients train the same."""
+    if e.attack is None or not (clients := client_count(e)):
+        return e
+    return e.model_copy(update={"attack": e.attack.model_copy(update={"malicious": ids(malicious(e, clients))})})
 
 
 def _copy(run: Run, target: Path) -> None:

@@ -9,7 +9,7 @@ from ....core.errors import BadInput
 from ....core.language import translate
 from ....experiments.path_aliases import our_path, rooted
 from ....experiments.paths import value_at, within
-from ..settings.client_roles import client_count
+from ..settings.client_roles import included_count, keeps_roles
 from ..settings.featured import featured
 from ..settings.main_controls import AXES, CONTROLS, USUAL_NUMBERS, Control
 from ..settings.menu_entries import menus
@@ -52,7 +52,7 @@ def proposed_axis(settings: Settings, name: str) -> Axis:
         return replace(axis, entries=entries).with_values([each for each in entries.values() if each in wanted][:MOST])
     values = _numbers(settings, key, control)
     if control.unit == "%":
-        axis = replace(axis, unit="%", clients=client_count(e) or 0)
+        axis = replace(axis, unit="%", clients=included_count(e) or 0)
     return axis.with_values(whole_share(each, axis.clients) if axis.clients else each for each in values)
 
 
@@ -61,7 +61,8 @@ def _numbers(settings: Settings, key: str, control: Control) -> Sequence[float]:
         return _spread(control.stops)
     numbers, preview = USUAL_NUMBERS[key], preview_of(settings.experiment)[0]
     if key == "clients" and preview:
-        return [n for n in numbers if n <= max(preview.rows / FEWEST_SAMPLES, numbers[1])]
+        most, present = max(preview.rows / FEWEST_SAMPLES, numbers[1]), len(preview.sizes)
+        return [n for n in numbers if n <= most and keeps_roles(settings.experiment, int(n))] or [present, 2 * present]
     return numbers
 
 

@@ -14,7 +14,7 @@ from ....experiments.experiment import Experiment
 from ....runs.run import Run
 from ....studies.response.curve import Curve
 from ..run_names import curve_names
-from ..settings.client_roles import client_count
+from ..settings.client_roles import included_count
 from ..settings.derivation import Choices
 from ..settings.settings import Settings
 from .axis import Axis
@@ -120,7 +120,7 @@ class Variation:
         """Take other values, seeds or curves. Raises BadInput, and changes nothing, if they do not fit."""
         seeds, sweeps = _checked_seeds(seeds), sweeps or self.sweeps
         for each in sweeps if axis.clients else ():
-            axis.check_clients(client_count(each.settings))
+            axis.check_clients(included_count(each.settings))
         self.axis, self.seeds = axis, seeds
         self.sweeps = [
             each if each.axis == axis or each.is_outdated else CurveSweep(axis, each.draft) for each in sweeps

@@ -15,6 +15,7 @@ from ....experiments.experiment import Experiment
 from ....experiments.paths import clients_path, value_at
 from ....parts.attack.sign_flip import SignFlip
 from ...kit import field_texts
+from .main_controls import sampling
 from .partition_preview import preview_of
 
 ROLES = ("included", "excluded", "malicious")
@@ -64,6 +65,21 @@ def client_count(e: Experiment) -> int | None:
         return int(count)
     preview = preview_of(e)[0]
     return len(preview.sizes) if preview else None
+
+
+def included_count(e: Experiment) -> int | None:
+    """The number of clients that may be sampled, to which the percentages of the controls refer."""
+    return sampling(e, client_count(e))[1]
+
+
+def keeps_roles(e: Experiment, clients: int | None) -> bool:
+    """Whether another number of clients still has those that are excluded or named as malicious, and an attacker."""
+    if not clients or not (count := client_count(e)) or clients >= count:
+        return True
+    attackers = malicious(e, count)
+    loses_excluded = dict(e.schedule).get("clients") and not included(e, count)[clients:].all()
+    loses_named = e.attack and isinstance(e.attack.malicious, tuple) and attackers[clients:].any()
+    return not (loses_excluded or loses_named) and bool(malicious(e, clients).any() or not attackers.any())
 
 
 def with_inclusion(e: Experiment, clients: int, client: int, wanted: bool) -> Roles:

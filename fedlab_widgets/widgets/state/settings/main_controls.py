@@ -15,6 +15,7 @@ from ....experiments.labels import EXAMPLES, method_label
 from ....experiments.methods.identity import label_of_parts
 from ....experiments.paths import clients_path, value_at, within
 from ....experiments.remedies import remedies
+from ....parts.attack.base import attacker_count
 from ....parts.partition.base import Partition
 from ....parts.schedule.base import Sampler
 from ....parts.schedule.samplers import AllClients, RoundRobin, UniformSampler
@@ -98,8 +99,8 @@ def _malicious_share(e: Experiment, clients: int | None) -> float | None:
         return 0.0
     if isinstance(e.attack.malicious, float):
         return e.attack.malicious
-    count = e.attack.malicious_count if e.attack.malicious is None else len(e.attack.malicious)
-    return count / clients if clients else None
+    eligible = e.participation(clients).eligible if clients else ()   # a typed share is drawn among these too
+    return attacker_count(e.attack, eligible) / len(eligible) if eligible else None
 
 
 def privacy_part(e: Experiment) -> tuple[str, Part | None]:

@@ -21,8 +21,7 @@ from ....experiments.supplied import hidden_fields
 from ....parts.schedule.clients_per_round import PER_ROUND
 from ...kit import field_texts
 from ...kit.field_types import members
-from .client_roles import client_count
-from .main_controls import sampling
+from .client_roles import included_count
 
 STEPS = (1, 2, 3, 5)  # in each power of ten
 SPAN = 30  # the factor by which a slider reaches below and above its starting value
@@ -89,10 +88,8 @@ def stops_of(e: Experiment, path: str, start: Experiment) -> tuple[float, ...]:
         for name in _LIMITS
         if hasattr(each, name)
     }
-    if path == SAMPLING[PER_ROUND][0]:
-        _, eligible = sampling(e, client_count(e))
-        if eligible:  # every larger number selects the same clients
-            bounds["le"] = max(eligible, anchor)
+    if path == SAMPLING[PER_ROUND][0] and (eligible := included_count(e)):
+        bounds["le"] = max(eligible, anchor)  # every larger number selects the same clients
     low, high = bounds.get("ge", bounds.get("gt", -math.inf)), bounds.get("le", bounds.get("lt", math.inf))
     stops: Sequence[float]
     if is_whole(e, path):
