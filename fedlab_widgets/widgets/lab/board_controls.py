@@ -10,7 +10,6 @@ from ...runs.report.run_names import with_number
 from ..state import actions, offers
 from ..state.baselines import baselines_for
 from ..state.lab_state import LabState
-from ..state.phase import Phase
 from ..state.run_changes import data
 from ..state.run_entry import RunEntry
 from ..state.session import Session
@@ -126,12 +125,11 @@ class BoardControls:
 
     def _button(self, name: str) -> list[str]:
         label, tooltip, icon = BUTTONS[name]
-        entry = self._state.selected_run
         label = translate(label)
         if name == "branch":
             label = translate("Branch from round {round}", round=self._state.branching.offered)
-        elif name == "pause" and entry and (entry.runner.phase is Phase.PAUSED or entry.runner.unfinished):
-            label, icon = translate("Resume"), "play"
+        elif name == "pause" and actions.is_held(self._state):
+            label, icon = translate("Resume unchanged") if self._state.is_edited else translate("Resume"), "play"
         return [name, label, translate(tooltip), icon]
 
     def _offered_baselines(self) -> dict[str, str]:
@@ -191,10 +189,9 @@ class BoardControls:
             curves.start(state, shown)
         elif action == "stop":
             shown.stop()
-        elif action == "values" and shown.axis.key:
-            curves.change(state, shown, shown.axis.with_values(str(value)), shown.seeds)
-        elif action == "seeds":
-            curves.change(state, shown, shown.axis, value)
+        elif action == "seeds" or action == "values" and shown.axis.key:
+            shown.typed[action] = str(value)
+            curves.take_typed(state, shown)
         elif action == "open" and curve:
             curves.open_point(state, shown, curve, str(value))
         elif action == "remove" and curve:

@@ -67,6 +67,7 @@ class CurvesFeed:
         return {
             "shown": True,
             "seeds": shown.seeds,
+            "typed": dict(shown.typed),
             "busy": shown.is_busy,
             "waiting": training.is_waiting,
             "status": text if total or training.problem else "",

@@ -35,7 +35,8 @@ class ProblemLine(w.HTML):
     def _follow(self, _: object = None) -> None:
         state, settings = self._state, self._state.settings
         with state.mutex, speaking(state.language):
-            is_waiting = settings.problem and not (self._has_fields and settings.waiting or state.has_conflict)
+            is_stated = settings.invalid or self._has_fields and settings.waiting or state.has_conflict
+            is_waiting = settings.problem and not is_stated
             text, details, user_frames = (
                 state.trouble if state.trouble.text or not is_waiting else Trouble(settings.problem)
             )

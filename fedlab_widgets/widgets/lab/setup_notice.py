@@ -60,6 +60,9 @@ class SetupNotice:
         more: dict[str, str] = {}
         if about is not self._settings.choices:
             kind, text, buttons = "", "", []
+        if self._settings.invalid:
+            cancel = Offer(translate("Cancel"), partial(self._settings.restore, self._settings.choices))
+            kind, text, buttons = "error", self._settings.problem, [cancel]
         if is_loaded and kind != "error":
             if conflict := lab.conflicts.find():
                 kind, text, buttons = "conflict", conflict.text, self._ways_out(conflict)

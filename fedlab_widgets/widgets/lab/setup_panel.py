@@ -139,7 +139,7 @@ class SetupPanel(anywidget.AnyWidget):
                     "lesson": self._show is not None,
                     "bare": self._is_bare,
                     "more": not self._is_bare and (self._show is None or len(self._show) > 0),
-                    "edited": not self._is_bare and (e != self._initial or bool(settings.waiting)),
+                    "edited": not self._is_bare and (e != self._initial or bool(settings.problem)),
                     "loaded": self._is_loaded,
                     "answered": self._answered,
                 }
@@ -173,7 +173,8 @@ class SetupPanel(anywidget.AnyWidget):
         if op == "visit" and isinstance(key, str):
             self._mark_entries(key)
         elif op == "set" and any(key in row for row in self.cells) and self.state["controls"][key]["path"]:
-            self._set(str(key), message.get("value"))
+            is_menu = self.state["controls"][key]["kind"] == "menu"
+            (self._set if is_menu else self._type)(str(key), message.get("value"))
         elif op == "vary" and key in self.axes:
             from ..state.curves.actions import toggle
 
@@ -193,6 +194,13 @@ class SetupPanel(anywidget.AnyWidget):
             self._reset(str(key))
         elif op == "act":
             self._notice.act(message.get("label"))
+
+    def _type(self, key: str, value: Any) -> None:
+        self._settings.invalid.pop(key, None)
+        try:
+            self._set(key, value)
+        except BadInput as error:
+            self._settings.reject(key, str(value), str(error))
 
     def _set(self, key: str, value: Any) -> None:
         from ..state.settings.first_screen import choose
@@ -258,7 +266,7 @@ class SetupPanel(anywidget.AnyWidget):
         if self._is_loaded:
             from ..state.settings.first_screen import waiting_values
 
-            waiting = waiting_values(self._settings)
+            waiting = waiting_values(self._settings) | {key: text for key, (text, _) in self._settings.invalid.items()}
             self._add_sources(shown)
         return {
             key: control._asdict()

@@ -33,6 +33,12 @@ def available(state: LabState) -> list[str]:
     return [name for name, is_offered in offered.items() if is_offered]
 
 
+def is_held(state: LabState) -> bool:
+    """Whether the selected run is paused or has rounds left, so that Pause reads Resume."""
+    entry = state.selected_run
+    return entry is not None and (entry.runner.phase is Phase.PAUSED or entry.runner.unfinished)
+
+
 def press(state: LabState, name: str) -> None:
     """Press a button, unless it is not available. Raises BadInput if the settings cannot run."""
     actions: dict[str, Callable[[LabState], None]] = {
@@ -42,7 +48,9 @@ def press(state: LabState, name: str) -> None:
         "step": _step,
         "stop": lambda state: state.trainer.stop(),
     }
-    if name in ("start", "step", "branch") and name in available(state) and not state.settings.is_locked:
+    # Resume trains the run's own settings, so only a value that was refused stands in its way.
+    is_checked = name in ("start", "step", "branch") or name == "pause" and is_held(state) and state.settings.problem
+    if is_checked and name in available(state) and not state.settings.is_locked:
         check_settings(state)
     with state.changing():
         if name in available(state):
@@ -124,13 +132,12 @@ def _pause(state: LabState) -> None:
     """Pause, or resume without the edits that were made meanwhile."""
     entry = state.selected_run
     assert entry is not None
+    if entry.runner.unfinished or state.branching.round == entry.last_round:
+        state.show_settings(entry, entry.experiment)
     if entry.runner.unfinished:
-        state.show_settings(entry, entry.experiment)
         _resume(state, paused=False)
-        return
-    if state.branching.is_edited and state.branching.round == entry.last_round:
-        state.show_settings(entry, entry.experiment)
-    entry.runner.pause()
+    else:
+        entry.runner.pause()
 
 
 def _resume(state: LabState, paused: bool) -> None:

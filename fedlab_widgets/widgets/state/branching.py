@@ -1,4 +1,4 @@
-"""What the settings mean while the selected run is paused or rewound: its past, or the start of a branch."""
+"""What the settings mean while the selected run is paused, stopped or rewound: its past, or the start of a branch."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Branching:
     """A part of `LabState`, which calls `follow` after every change.
 
     Attributes:
-        round: The round at which the selected run is paused, or to which it is rewound; None otherwise.
+        round: The round at which the selected run is paused or stopped, or to which it is rewound; None otherwise.
         is_edited: Whether it has such a round, and the settings are no longer that round's.
         obstacle: Why the edited settings cannot continue from there, or "".
     """
@@ -81,8 +81,7 @@ class Branching:
             return None
         if state.rewound is not None and 0 < state.rewound < entry.last_round:
             return state.rewound
-        is_held = phase is Phase.PAUSED or phase is Phase.STOPPED and state.trainer.refused  # stopped only to branch
-        return entry.last_round or None if is_held else None
+        return entry.last_round or None if phase in (Phase.PAUSED, Phase.STOPPED) else None
 
     def _differs(self, e: Experiment | None) -> bool:
         return e is not None and bool(changes_between(e, cut(self._state.settings.experiment)))

@@ -299,7 +299,7 @@ class LabState(traitlets.HasTraits):
 
     @property
     def _is_live_due(self) -> bool:
-        return self.is_live and self._trained_live != self.settings.experiment
+        return self.is_live and not self.settings.problem and self._trained_live != self.settings.experiment
 
     def _set_selection(self, selection: RunEntry | Variation | None) -> None:
         if selection is self.selection:

@@ -132,8 +132,9 @@ def test_an_invalid_number_is_reported_and_changes_nothing(screen):
             ("clients", "0", "Clients = 0"), ("rounds", "", "Rounds must be a number"), ("clients", "2.5", "Clients"),
             ("participation", "150", "at most 100%"), ("epsilon", "0", "positive"), ("malicious", "-5", "above 0%"),
             ("epsilon", "nan", "positive"), ("clients", "inf", "Clients"), ("device", "tpu", "tpu")]:
-        assert s.set(**{key: value}) == DIGITS and not s.lab.form.problem
+        assert s.set(**{key: value}) == DIGITS
         assert s.notice["kind"] == "error" and message in s.notice["text"]
+        s.send(op="restore")
 
 
 @pytest.mark.slow

@@ -70,6 +70,8 @@ def close(state: LabState) -> None:
 
 def start(state: LabState, shown: Variation) -> None:
     """Train what is missing, or add the curve of the edited settings. If they have no such axis, start a run."""
+    if shown.typed:
+        take_typed(state, shown)
     actions.check_settings(state)
     with state.changing():
         if not state.is_edited:
@@ -90,8 +92,10 @@ def further_axis(state: LabState, shown: Variation) -> Axis | None:
     return shown.axis if is_same else proposed
 
 
-def change(state: LabState, shown: Variation, axis: Axis, seeds: Any) -> None:
-    """Train other values or seeds. If the user's code has changed, that is a further curve."""
+def take_typed(state: LabState, shown: Variation) -> None:
+    """Train the values and seeds that were typed. If the user's code has changed, that is a further curve."""
+    axis = shown.axis.with_values(shown.typed["values"]) if "values" in shown.typed else shown.axis
+    seeds = shown.typed.get("seeds", shown.seeds)
     if is_outdated := bool(axis.key) and shown.sweeps[-1].is_outdated:
         actions.check_settings(state)
     with state.changing():
@@ -100,6 +104,7 @@ def change(state: LabState, shown: Variation, axis: Axis, seeds: Any) -> None:
         else:
             shown.change(axis, seeds)
             train(state, shown, PATIENCE)
+        shown.typed = {}
 
 
 def remove_curve(state: LabState, shown: Variation, curve: CurveSweep) -> None:

@@ -37,6 +37,7 @@ class Variation:
     Attributes:
         value: The chosen value. Until the user chooses one, it is near the middle of those with results.
         metrics: Those of the plots, once the user has chosen one.
+        typed: The text of the boxes "values" and "seeds" while it is refused, which blocks Start.
         training: The latest attempt to complete the curves.
     """
 
@@ -44,6 +45,7 @@ class Variation:
         self.axis, self.sweeps, self.seeds = axis, [*sweeps], _checked_seeds(seeds)
         self.value = next(iter(axis.values))
         self.metrics: list[str] = []
+        self.typed: dict[str, str] = {}
         self.training: Training | None = None
         self._is_chosen = False
         self._ended: Training | None = None  # the last one whose end `advance` has seen

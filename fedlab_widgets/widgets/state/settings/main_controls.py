@@ -13,7 +13,7 @@ from ....core.spec.part import Part, built_in_name
 from ....experiments.experiment import Experiment
 from ....experiments.labels import EXAMPLES, method_label
 from ....experiments.methods.identity import label_of_parts
-from ....experiments.paths import clients_path, value_at, within
+from ....experiments.paths import clients_path, has_path, value_at, within
 from ....experiments.remedies import remedies
 from ....parts.attack.base import attacker_count
 from ....parts.partition.base import Partition
@@ -92,6 +92,13 @@ def controls(e: Experiment, clients: int | None) -> dict[str, Control]:
         "attack": _menu("attack", e.attack), "epochs": _epochs(_optimiser(e)),
         "encode": _compression(e.encode),
         "malicious": Control("number", _percent(share), "attack.malicious", unit="%")} | _built_in_privacy(e, private)
+
+
+def shown_value(e: Experiment, key: str) -> Any:
+    """The value of a control, by its key or path; None if it is empty, or the experiment has no such setting."""
+    if key in CONTROLS:
+        return controls(e, None)[key].value
+    return value_at(e, key) if has_path(e, key) else None
 
 
 def _malicious_share(e: Experiment, clients: int | None) -> float | None:

@@ -20,7 +20,7 @@ from ....experiments.paths import differences, has_path, value_at
 from ....experiments.supplied import is_supplied, supplied_in
 from .choices import Choice
 from .derivation import Choices, Refusal, have_same_entries
-from .main_controls import PART_MENUS, controls
+from .main_controls import PART_MENUS, controls, shown_value
 from .trial import USUAL, Changes, tried
 from .user_code import CODE_SLOTS, current_version, listed_version, menu_key, with_current_task
 
@@ -42,7 +42,8 @@ class Settings(traitlets.HasTraits):
         experiment: The derived experiment. It is always valid, though it may not run on its data.
         choices: What it is derived from.
         waiting: The refusal of each choice that waits, by the control or field at which it was made.
-        problem: Their reasons.
+        invalid: The text and the reason at each control that holds no valid value, until its setting changes.
+        problem: The reasons of both. Nothing starts while there is one.
         revision: Counts the changes, including those that leave the experiment equal.
         awaited_data: The entry of the Dataset menu whose file or download is not there yet.
         complete_input: Applies such data, or raises BadInput. The form that asks for them sets it.
@@ -61,6 +62,7 @@ class Settings(traitlets.HasTraits):
         self.mutex = threading.RLock()
         self.fixed = dict(fixed or {})
         self.waiting: dict[str, Refusal] = {}
+        self.invalid: dict[str, tuple[str, str]] = {}
         self.complete_input: Callable[[], None] = lambda: None
         self.last, self.given_task = "", start.task
         self._is_recalling = False
@@ -127,9 +129,9 @@ class Settings(traitlets.HasTraits):
         self.restore(Choices(e.changed(**self.fixed), fixed=self.fixed, before_example=covered))
 
     def restore(self, choices: Choices) -> None:
-        """Return to earlier choices. Those that wait are forgotten."""
+        """Return to earlier choices. Those that wait, and invalid values, are forgotten."""
         with self.mutex:
-            self._held, self.waiting = {}, {}
+            self._held, self.waiting, self.invalid = {}, {}, {}
             self.awaited_data = ""
             self._take(choices)
 
@@ -184,6 +186,13 @@ class Settings(traitlets.HasTraits):
             del self.waiting[at]
             self._publish(self.experiment)
             return True
+
+    def reject(self, key: str, typed: str, reason: str) -> None:
+        """Keep an invalid text in its control. One that was empty before may be emptied again."""
+        with self.mutex:
+            if typed or shown_value(self.experiment, key) is not None:
+                self.invalid[key] = typed, reason
+            self._publish(self.experiment)
 
     def held_at(self, key: str) -> Any:
         """The value that waits at a control; None if none does."""
@@ -260,8 +269,11 @@ class Settings(traitlets.HasTraits):
             self.given_task = e.task
         for part in filter(None, map(supplied_in, e.draft().values())):
             self._supplied[menu_key(part)] = part
+        for key in [key for key in self.invalid if shown_value(e, key) != shown_value(self.experiment, key)]:
+            del self.invalid[key]
+        refusals = (*self.invalid.values(), *self.waiting.values())
         with self.hold_trait_notifications():
-            self.problem = " ".join(dict.fromkeys(reason for _, reason in self.waiting.values()))
+            self.problem = " ".join(dict.fromkeys(reason for _, reason in refusals))
             self.experiment = e
             self.revision += 1
 

@@ -77,7 +77,8 @@ function makeVary(model, env) {
     put(position, state.labels[vary.at]);
     Object.assign(foot.dataset, { busy: state.busy, waiting: state.waiting });
     valuesLabel.style.visibility = state.text ? "" : "hidden";
-    for (const [input, value] of [[values, state.text], [seeds, state.seeds]]) if (input !== document.activeElement) input.value = value;
+    const typed = { values: state.text, seeds: state.seeds, ...state.typed };
+    for (const [input, value] of [[values, typed.values], [seeds, typed.seeds]]) if (input !== document.activeElement) input.value = value;
     Object.assign(slider, { max: state.values.length - 1, value: vary.at, ariaLabel: state.title, ariaValueText: state.values[vary.at] });
     foot.style.setProperty("--flb-values", state.values.length);
   };
