@@ -15,7 +15,7 @@ WORDS = {
         "The path of a file on the machine where the kernel runs. It is read directly rather than uploaded, so it may "
         "be large.",
         "/home/ada/patients.parquet, or patients.csv beside the notebook.",
-        "Use this for files above about 10 MB, for a folder with one table per client, or for a folder of photos."),
+        "Use this for very large files, for a folder with one table per client, or for a folder of photos."),
     "column names": Word(
         "Names for the columns of a file without a header, in order and separated by commas. The saved model "
         "remembers them.",

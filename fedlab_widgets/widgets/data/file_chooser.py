@@ -16,17 +16,14 @@ from ...readers.tables import client_tables
 from ...readers.tables.client_tables import Source, Sources
 from ...readers.tables.read_table import load_table
 from ...readers.tables.table import Table
-from ...readers.tables.unpack_table import ENDINGS
 from ..kit.explain import explained
 from ..kit.field_types import NOTHING
-from ..kit.ipywidgets_7 import uploaded
 from . import data_html
 from .data_texts import NO_HEADER, WORDS
+from .upload import Upload
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import, and whoever has no file of their own does without
-
-KINDS = ",".join(ENDINGS)
 
 
 class Files(NamedTuple):
@@ -91,7 +88,7 @@ class Status(w.HTML):
         return self.thread is not None and self.thread.is_alive()
 
     def work(self, job: Callable[[], None], saying: str) -> None:
-        """Start the job; what it raises is said here. While one is at work another is refused in words."""
+        """Start the job; what it raises is said here. While one is at work another is ignored."""
         if self.busy:
             return
         self.say(saying)
@@ -123,11 +120,9 @@ class FileChooser(w.VBox):
         self.frame: pd.DataFrame | None = None
         self.files: Files | None = None
         self.path_when_read = ""
+        self.is_behind = False   # whether an upload was chosen since the last table was read
         wide, plain = w.Layout(width="auto", min_width="0"), {"description_width": ""}
-        # JupyterLab's server takes no message above 10 MiB, and says nothing: larger files go by their path.
-        self.upload = w.FileUpload(accept=KINDS, multiple=True, description="Choose a file", layout={"width": "auto"},
-                                   tooltip="Choose a file, or one per client (up to 10 MB)")
-        self.upload.add_class("fl-small").add_class("fl-upload")
+        self.upload = Upload().add_class("fl-upload")
         self.path = w.Text(description="Or a path", placeholder="/data/people.csv",
                            layout=wide, style=plain, continuous_update=False)
         self.go = w.Button(description="Load", tooltip="Load the file at this path",
@@ -138,7 +133,7 @@ class FileChooser(w.VBox):
         self._names = explained(self.names, WORDS["column names"], name="column names").add_class("fl-field")
         self._names.layout.display = "none"
         self.status, self.preview = Status(layout=wide), w.HTML(layout=wide)
-        self.upload.observe(self._uploaded, "value")
+        self.upload.on_msg(lambda _, message, pieces: self.status.guarded(lambda: self._receive(message, pieces)))
         self.go.on_click(lambda _: self._typed())
         path = w.HBox([self.path, self.go], layout=wide).add_class("fl-path")
         super().__init__([explained(self.upload, WORDS["your file"], name="your file"),
@@ -152,6 +147,7 @@ class FileChooser(w.VBox):
             self._load(Files((source, name), name, uploads=((source, name),)), name)
         elif self.on_folder(Path(source).expanduser()):
             self.table = self.frame = self.files = None
+            self.is_behind = False
             self.path_when_read, self.preview.value, self._names.layout.display = self.path.value, "", "none"
             self.status.say("")
         elif client_tables.is_several(source):
@@ -175,17 +171,21 @@ class FileChooser(w.VBox):
         if not named:
             self.names.value = ""
         self.table, self.frame, self.files, self.name = table, frame, files, name
-        self.path_when_read = self.path.value
+        self.path_when_read, self.is_behind = self.path.value, False
         headerless = not all(file.get("header", True) for file in table.files)
         self._names.layout.display = None if headerless or named else "none"
         self.preview.value = data_html.preview(frame, name)
         self.status.say(NO_HEADER if headerless and not named else "")
         self.on_read(frame, name)
 
-    def _uploaded(self, change) -> None:
-        if change.new:
-            files = uploaded(self.upload, change.new)
+    def _receive(self, message: dict[str, Any], pieces: Sequence[memoryview]) -> None:
+        if self.status.thread is not None:   # or these files would be dropped while earlier ones are read
+            self.status.thread.join()
+        self.is_behind = True
+        if files := self.upload.receive(message, pieces):
             self.status.work(lambda: self._read_files(files), f"Reading {files[0][1]} …")
+        else:
+            self.status.say(f"Uploading {self.upload.chosen[0][0]} …")
 
     def _read_files(self, files: list[tuple[bytes, str]]) -> None:
         if len(files) == 1:

@@ -106,6 +106,8 @@ class YourFile(w.VBox):
             raise BadInput(translate("Your file is still being read. Try again when it has loaded."))
         if chooser.path.value.strip() and chooser.path.value != chooser.path_when_read:
             raise BadInput(translate("{path} is not loaded. Press Load, or clear the path.", path=chooser.path.value))
+        if chooser.is_behind:
+            raise BadInput(translate("{name} is not loaded.", name=chooser.upload.chosen[0][0]))
         if chooser.frame is None and self.photos is None:
             raise BadInput(translate("No file is loaded. Choose a file, or another dataset."))
 

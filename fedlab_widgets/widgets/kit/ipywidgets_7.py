@@ -1,8 +1,6 @@
-"""What ipywidgets 7 does otherwise, which Google Colab has: showing a widget, and the file that somebody chose."""
+"""What ipywidgets 7 does otherwise, which Google Colab has: showing a widget, and tooltips."""
 
 from __future__ import annotations
-
-from typing import Any
 
 import ipywidgets as w
 
@@ -15,17 +13,6 @@ def show(widget: w.DOMWidget) -> None:
         display(widget._repr_mimebundle_(), raw=True)
     else:
         w.DOMWidget._ipython_display_(widget)
-
-
-def uploaded(upload: w.FileUpload, value: Any) -> list[tuple[bytes, str]]:
-    """Content and name of each file in its new value, which is forgotten: else the notebook would keep them."""
-    if isinstance(value, dict):   # name -> what is known of it
-        files = [(bytes(file["content"]), name) for name, file in value.items()]
-        upload.metadata, upload.data, upload._counter = [], [], 0
-        upload.set_trait("value", {})
-        return files
-    upload.value = ()
-    return [(bytes(file["content"]), file["name"]) for file in value]
 
 
 def set_tooltip(widget: w.DOMWidget, text: str) -> None:

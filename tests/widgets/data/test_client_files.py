@@ -1,6 +1,5 @@
 """Several files in the panel for one's own data are one table per client; identifiers keep their spelling there."""
 
-import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
@@ -14,10 +13,11 @@ ROWS = "".join(f"{30 + i % 7},{i % 3 % 2},{i % 2}\n" for i in range(20)).encode(
 
 
 def upload(chooser, files):
-    pytest.importorskip("ipywidgets", minversion="8")   # whose format of uploads this is
-    now = pd.Timestamp("2024-01-01", tz="UTC").to_pydatetime()
-    chooser.upload.value = tuple({"name": name, "type": "", "size": len(content), "content": memoryview(content),
-                                  "last_modified": now} for name, content in files.items())
+    """Send what the page sends: the names and sizes, and then pieces that ignore where a file ends."""
+    chooser.upload._handle_custom_msg({"files": [[name, len(content)] for name, content in files.items()]}, [])
+    whole = memoryview(b"".join(files.values()))
+    for at in range(0, len(whole), 100):
+        chooser.upload._handle_custom_msg({}, [whole[at:at + 100]])
     chooser.status.thread.join(60)
 
 

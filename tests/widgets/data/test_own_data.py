@@ -14,6 +14,7 @@ from fedlab_widgets.widgets.data.own_data import YourFile
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.kit.field_types import NOTHING
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
+from tests.widgets.data.test_client_files import upload
 
 pytestmark = pytest.mark.slow
 
@@ -36,11 +37,7 @@ def panel(used):
 
 def sent(panel, name, content, target="readmitted"):
     """What the page sends when somebody chooses a file, and then its target."""
-    pytest.importorskip("ipywidgets", minversion="8")   # whose format of uploads this is
-    file = {"name": name, "type": "text/csv", "size": len(content), "content": memoryview(content),
-            "last_modified": pd.Timestamp("2024-01-01", tz="UTC").to_pydatetime()}
-    panel.chooser.upload.value = (file,)
-    panel.chooser.status.thread.join(20)
+    upload(panel.chooser, {name: content})
     if target:
         panel.outcome.value = target
 
@@ -52,7 +49,7 @@ def text(widget) -> str:
 def test_a_file_is_shown_and_its_other_columns_are_guessed(panel):
     assert panel.below.layout.display == "none" and panel.layout.display is None
     sent(panel, "people.csv", CSV)
-    assert panel.chooser.upload.value == ()   # its rows are not saved with the notebook
+    assert "patient_id" not in str(panel.chooser.upload.get_state())   # its rows are not saved with the notebook
     assert "people.csv: 60 rows, 6 columns" in text(panel.chooser.preview) and panel.below.layout.display is None
     assert [c.value for c in (panel.outcome, panel.favourable, panel.sensitive, panel.client)] == [
         "readmitted", "yes", "sex", "hospital"]
@@ -323,3 +320,16 @@ def test_while_a_run_goes_the_data_stay(form, tmp_path):
     assert form.experiment.task.title == "people.csv"
     run = fl.run(form.experiment.changed(rounds=1), tmp_path / "run", progress=False)
     assert run.status == "finished" and [c["name"] for c in run.events[0].clients] == ["A", "B", "C"]
+
+
+def test_an_upload_that_is_incomplete_or_too_large_blocks_start_until_another_has_loaded(form):
+    choose(form, "Your file…")
+    panel = form.field("task").panel
+    sent(panel, "people.csv", CSV)
+    for size, is_refused in ((10**6, False), (10**9, True)):
+        panel.chooser.upload._handle_custom_msg({"files": [["large.csv", size]]}, [])
+        assert ("alert" in panel.chooser.status.value) == is_refused
+        with pytest.raises(fl.BadInput, match="large.csv"):
+            form.settings.current()
+    sent(panel, "small.csv", CSV)
+    assert form.settings.current().task.title == "small.csv" and panel.uploads_in_use == [(CSV, "small.csv")]

@@ -13,7 +13,7 @@ from fedlab_widgets.widgets.state.settings.main_controls import FILE
 from tests.widgets.lab.driving import buttons, click, until
 
 SMALL = fl.Experiment(task=fl.Points(rows=1200), partition=fl.IID(clients=10), net=fl.Logistic(), rounds=3)
-TABLE = pd.DataFrame({"age": range(60), "ill": ["no", "yes"] * 30, "ward": ["a", "b", "c"] * 20})
+TABLE = pd.DataFrame({"age": [30, 41, 52, 63] * 15, "ill": ["no", "yes"] * 30, "ward": ["a", "b", "c"] * 20})
 
 
 def planned(s, key, values=None):
