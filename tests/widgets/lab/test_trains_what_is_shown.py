@@ -13,7 +13,7 @@ from fedlab_widgets.widgets.state.settings.main_controls import FILE
 from tests.widgets.lab.driving import buttons, click, until
 
 SMALL = fl.Experiment(task=fl.Points(rows=1200), partition=fl.IID(clients=10), net=fl.Logistic(), rounds=3)
-TABLE = pd.DataFrame({"age": [30, 41, 52, 63] * 15, "ill": ["no", "yes"] * 30, "ward": ["a", "b", "c"] * 20})
+TABLE = pd.DataFrame({"age": [30, 41, 52, 63] * 15, "ill": ["no", "yes"] * 30, "colour": ["a", "b", "c"] * 20})
 
 
 def planned(s, key, values=None):
@@ -50,7 +50,7 @@ def test_an_abandoned_form_is_not_trained(screen, abandoned):
     s.set(task=FILE)
     if abandoned == "file":
         panel.chooser.show(TABLE[:30], "second.csv")
-    panel.outcome.value = "ward"
+    panel.outcome.value = "colour"
     s.set(task=entry)
     assert s.lab.form.settings.current() == first
 
