@@ -32,7 +32,7 @@ border-bottom:1px solid var(--jp-border-color2);max-width:16em;overflow:hidden;t
 .fl-your-file .fl-here{margin:0 0 4px;font-weight:600}
 .fl-your-file>.widget-box>.fl-explained{margin:4px 0 0}
 .fl-slot>.fl-your-file{border-left:3px solid var(--jp-border-color1);padding:2px 0 6px 10px;margin:4px 0 8px}
-.fl-form .fl-upload{align-self:flex-start}.fl-form .fl-upload>button{width:auto}
+.fl-form .fl-upload>button{width:auto}
 .fl-form .fl-out{display:grid;grid-template-columns:auto minmax(0,1fr);align-items:start;overflow:visible}
 .fl-form .fl-out>.widget-label{margin:5px 0 0}.fl-form .fl-out>.fl-columns{margin:0}
 .fl-form .fl-columns{display:flex;flex-flow:row wrap;gap:0 14px;max-height:9.5em;overflow-y:auto;align-items:center}

@@ -107,7 +107,8 @@ class YourFile(w.VBox):
         if chooser.path.value.strip() and chooser.path.value != chooser.path_when_read:
             raise BadInput(translate("{path} is not loaded. Press Load, or clear the path.", path=chooser.path.value))
         if chooser.is_behind:
-            raise BadInput(translate("{name} is not loaded.", name=chooser.upload.chosen[0][0]))
+            raise BadInput(translate("{name} is not loaded. Wait for it, or load another file.",
+                                     name=chooser.upload.chosen[0][0]))
         if chooser.frame is None and self.photos is None:
             raise BadInput(translate("No file is loaded. Choose a file, or another dataset."))
 
