@@ -31,7 +31,7 @@ class Upload(anywidget.AnyWidget):
             self.chosen, self._content = message["files"], BytesIO()
         total = sum(size for _, size in self.chosen)
         if total > self.most_bytes:
-            raise BadInput(f"{total / 1e6:,.1f} MB exceed the upload limit of {MOST_MB} MB. Type a path, and press Load.")
+            raise BadInput(f"{total / 1e6:,.1f} MB exceed the limit of {MOST_MB} MB. Type a path, and press Load.")
         self._content.writelines(pieces)
         if self._content.tell() < total:
             return []

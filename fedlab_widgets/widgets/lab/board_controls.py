@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
@@ -49,7 +50,7 @@ class BoardControls:
         state.observe(self._offer, ["changes", "is_edited", "is_shown", "trouble"])
         state.options.observe(self._offer, "baseline")
         if not is_lesson and not any(path.startswith("fairness") for path in state.settings.fixed):
-            board.on_advice = self._take_advice
+            board.on_advice = partial(actions.start_with, state)
         self._follow()
         self._offer()
 
@@ -140,10 +141,6 @@ class BoardControls:
             if state.options.baseline not in self._baselines[1]:
                 state.options.baseline = ""
         return self._baselines[1]
-
-    def _take_advice(self, changes: dict[str, Any]) -> None:
-        with self._state.reporting():
-            actions.start_with(self._state, changes)
 
     def _set_role(self, client: Any, role: str) -> None:
         from ..state.settings.first_screen import set_role

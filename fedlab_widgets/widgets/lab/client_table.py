@@ -85,7 +85,7 @@ class ClientTable(anywidget.AnyWidget):
     why they are refused, which is said above the table. The next `show` has the result. Any thread may call it.
     """
 
-    _esm = files("language.js", "words.js", "alike.js", "clients.js")
+    _esm = files("language.js", "words.js", "tables.js", "alike.js", "clients.js")
     _css = files("tables.css", "clients.css", "alike.css", "words.css")
     help = traitlets.Dict({name: page({name: word}) for name, word in HELP.items()}).tag(sync=True)
     table = traitlets.Dict().tag(sync=True)

@@ -75,7 +75,7 @@ class Panels:
     def groups(self) -> GroupsPage:
         from .groups_page import GroupsPage
 
-        page = GroupsPage(lambda partition: self._start_with({"partition": partition}))
+        page = GroupsPage(lambda partition: actions.start_with(self._state, {"partition": partition}))
         traitlets.link((self._state, "criterion"), (page, "criterion"))
         self._follow_run(page.show)
         return page
@@ -84,7 +84,7 @@ class Panels:
     def keep(self) -> Keep:
         from ..runs.take_home import Keep
 
-        page = Keep(self._shared_runs, self._start_with)
+        page = Keep(self._shared_runs, partial(actions.start_with, self._state))
         self._follow_run(page.show)
         return page
 
@@ -128,10 +128,6 @@ class Panels:
     def _read_titles(self, _: object) -> None:
         with self._state.changing():
             self._state.history.read_titles()
-
-    def _start_with(self, changes: dict[str, Any]) -> None:
-        with self._state.reporting():
-            actions.start_with(self._state, changes)
 
     def _feed_inside(self, panel: Inside) -> None:
         is_at_rest, selection = not self._state.is_training, self._state.selection

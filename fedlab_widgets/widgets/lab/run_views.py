@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 import traitlets
@@ -65,7 +65,7 @@ class RunViews(traitlets.HasTraits):
     def server_view(self) -> ServerView:
         from .server_view import ServerView
 
-        return self._add("server_view", ServerView(self._experiment, self._start_with))
+        return self._add("server_view", ServerView(self._experiment, partial(actions.start_with, self._state)))
 
     @cached_property
     def remedy_view(self) -> RemedyView:
@@ -99,10 +99,6 @@ class RunViews(traitlets.HasTraits):
     def _experiment(self) -> Experiment:
         entry = self._state.selected_run
         return entry.experiment if entry else self._state.settings.experiment
-
-    def _start_with(self, changes: dict[str, Any]) -> None:
-        with self._state.reporting():
-            actions.start_with(self._state, changes)
 
     def _start_beside(self, runner: Runner, e: Experiment) -> None:
         runner.start(e, self._state.trainer.folder(e), self._state.options.local_device, numbered=True)

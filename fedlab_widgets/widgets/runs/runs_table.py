@@ -59,7 +59,7 @@ class RunsTable(anywidget.AnyWidget):
         >>> fl.RunsTable("runs")  # doctest: +SKIP
     """
 
-    _esm = files("language.js", "runs.js")
+    _esm = files("language.js", "tables.js", "runs.js")
     _css = files("tables.css", "runs.css")
     table = traitlets.Dict().tag(sync=True)
     comparison = traitlets.Unicode("").tag(sync=True)

@@ -75,11 +75,12 @@ def check_settings(state: LabState) -> None:
 
 
 def start_with(state: LabState, changes: dict[str, Any]) -> None:
-    """Change some settings by dotted path, and start. Raises BadInput if they are refused."""
-    with state.changing():
-        state.settings.assign(state.settings.experiment.changed(**changes))
-    if not state.is_live:
-        press(state, "start")
+    """Change some settings by dotted path, and start. A refusal is shown as the state's `trouble`."""
+    with state.reporting():
+        with state.changing():
+            state.settings.assign(state.settings.experiment.changed(**changes))
+        if not state.is_live:
+            press(state, "start")
 
 
 def run_example(state: LabState, example: QuickStart) -> None:

@@ -7,16 +7,6 @@ const LONGEST = 24;                      // letters of a client's name in the ta
 const count = new Intl.NumberFormat("en").format;
 const percent = (share) => `${share > 0 && share < 0.01 ? "<1" : Math.round(100 * share)}%`;
 
-function tag(name, props = {}, ...children) {
-  const node = document.createElement(name);
-  for (const [key, value] of Object.entries(props)) {
-    if (key in node && key !== "list") node[key] = value;
-    else node.setAttribute(key, value);
-  }
-  node.append(...children);
-  return node;
-}
-
 // Plain keys are the table's: the notebook would take b for a new cell and d d for deleting this one.
 function guardKeys(node) {
   node.addEventListener("keydown", (e) => {

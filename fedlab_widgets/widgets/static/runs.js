@@ -1,16 +1,6 @@
 // The runs of a folder, a page at a time. The kernel sends what is shown; rows are made once and then changed in place,
 // so that the focus stays where it is.
 
-function tag(name, props = {}, ...children) {
-  const node = document.createElement(name);
-  for (const [key, value] of Object.entries(props)) {
-    if (key in node) node[key] = value;
-    else node.setAttribute(key, value);
-  }
-  node.append(...children);
-  return node;
-}
-
 const HEADS = [   // text, what is sorted by it, class
   ["Run", null, "flr-name"],
   ["Started", "when", "flr-when"],
