@@ -173,10 +173,11 @@ def _last_stage(choice: Choice) -> int:
 
 
 def have_same_entries(one: Experiment, other: Experiment) -> bool:
-    """Whether both have the same entries in all menus, and the same ε and share of malicious clients."""
+    """Whether both have the same entries in all menus, and the same ε and malicious clients."""
     first, second = (controls(each, None) for each in (one, other))
     keys = [key for key, control in first.items() if control.kind == "menu" and key not in ANSWERS]
-    return all(first[key].value == second[key].value for key in (*keys, "epsilon", "malicious"))
+    attackers = [e.attack and (e.attack.malicious, e.attack.malicious_count) for e in (one, other)]
+    return attackers[0] == attackers[1] and all(first[key].value == second[key].value for key in (*keys, "epsilon"))
 
 
 def _applied(e: Experiment, new: Sequence[Choice], fixed: Mapping[str, Any]) -> Derivation:
