@@ -111,7 +111,8 @@ class SweepPanel(w.VBox):
                               tooltip=translate("Train the runs that are missing")),
             "stop": w.Button(description=translate("Stop"), icon="stop", layout={"width": "auto"},
                              tooltip=translate("Stop training and keep the finished runs"))}
-        self.buttons["start"].on_click(lambda button: button.disabled or self.start())   # it may follow a refusal
+        # The click that leaves an invalid box is sent before the page hears that Start is disabled.
+        self.buttons["start"].on_click(lambda button: None if button.disabled else self.start())
         self.buttons["stop"].on_click(lambda _: self.stop())
         auto: dict[str, Any] = {"layout": {"width": "auto"}, "style": {"description_width": "auto"}}
         self.metric = w.Dropdown(description=translate("Metric"), **auto)

@@ -81,7 +81,8 @@ class CurveSweep:
         if self.cells or self.refusals:
             return
         cells: dict[str, Experiment] = {}
-        refusals, trained = {}, []
+        trained: list[Experiment] = []
+        refusals = {}
         for name in self.axis.values:
             if stop():
                 raise Interrupted
