@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
@@ -10,7 +11,6 @@ from ...runs.report.run_names import with_number
 from ..state import actions, offers
 from ..state.baselines import baselines_for
 from ..state.lab_state import LabState
-from ..state.phase import Phase
 from ..state.run_changes import data
 from ..state.run_entry import RunEntry
 from ..state.session import Session
@@ -50,7 +50,7 @@ class BoardControls:
         state.observe(self._offer, ["changes", "is_edited", "is_shown", "trouble"])
         state.options.observe(self._offer, "baseline")
         if not is_lesson and not any(path.startswith("fairness") for path in state.settings.fixed):
-            board.on_advice = self._take_advice
+            board.on_advice = partial(actions.start_with, state)
         self._follow()
         self._offer()
 
@@ -126,12 +126,11 @@ class BoardControls:
 
     def _button(self, name: str) -> list[str]:
         label, tooltip, icon = BUTTONS[name]
-        entry = self._state.selected_run
         label = translate(label)
         if name == "branch":
             label = translate("Branch from round {round}", round=self._state.branching.offered)
-        elif name == "pause" and entry and (entry.runner.phase is Phase.PAUSED or entry.runner.unfinished):
-            label, icon = translate("Resume"), "play"
+        elif name == "pause" and actions.is_held(self._state):
+            label, icon = translate("Resume unchanged") if self._state.is_edited else translate("Resume"), "play"
         return [name, label, translate(tooltip), icon]
 
     def _offered_baselines(self) -> dict[str, str]:
@@ -142,10 +141,6 @@ class BoardControls:
             if state.options.baseline not in self._baselines[1]:
                 state.options.baseline = ""
         return self._baselines[1]
-
-    def _take_advice(self, changes: dict[str, Any]) -> None:
-        with self._state.reporting():
-            actions.start_with(self._state, changes)
 
     def _set_role(self, client: Any, role: str) -> None:
         from ..state.settings.first_screen import set_role
@@ -191,10 +186,9 @@ class BoardControls:
             curves.start(state, shown)
         elif action == "stop":
             shown.stop()
-        elif action == "values" and shown.axis.key:
-            curves.change(state, shown, shown.axis.with_values(str(value)), shown.seeds)
-        elif action == "seeds":
-            curves.change(state, shown, shown.axis, value)
+        elif action == "seeds" or action == "values" and shown.axis.key:
+            shown.typed[action] = str(value)
+            curves.take_typed(state, shown)
         elif action == "open" and curve:
             curves.open_point(state, shown, curve, str(value))
         elif action == "remove" and curve:

@@ -14,7 +14,7 @@ from ....experiments.experiment import Experiment
 from ....runs.run import Run
 from ....studies.response.curve import Curve
 from ..run_names import curve_names
-from ..settings.client_roles import client_count
+from ..settings.client_roles import included_count
 from ..settings.derivation import Choices
 from ..settings.settings import Settings
 from .axis import Axis
@@ -37,6 +37,7 @@ class Variation:
     Attributes:
         value: The chosen value. Until the user chooses one, it is near the middle of those with results.
         metrics: Those of the plots, once the user has chosen one.
+        typed: The text of the boxes "values" and "seeds" while it is refused, which blocks Start.
         training: The latest attempt to complete the curves.
     """
 
@@ -44,6 +45,7 @@ class Variation:
         self.axis, self.sweeps, self.seeds = axis, [*sweeps], _checked_seeds(seeds)
         self.value = next(iter(axis.values))
         self.metrics: list[str] = []
+        self.typed: dict[str, str] = {}
         self.training: Training | None = None
         self._is_chosen = False
         self._ended: Training | None = None  # the last one whose end `advance` has seen
@@ -120,7 +122,7 @@ class Variation:
         """Take other values, seeds or curves. Raises BadInput, and changes nothing, if they do not fit."""
         seeds, sweeps = _checked_seeds(seeds), sweeps or self.sweeps
         for each in sweeps if axis.clients else ():
-            axis.check_clients(client_count(each.settings))
+            axis.check_clients(included_count(each.settings))
         self.axis, self.seeds = axis, seeds
         self.sweeps = [
             each if each.axis == axis or each.is_outdated else CurveSweep(axis, each.draft) for each in sweeps

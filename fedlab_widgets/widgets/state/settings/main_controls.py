@@ -13,8 +13,9 @@ from ....core.spec.part import Part, built_in_name
 from ....experiments.experiment import Experiment
 from ....experiments.labels import EXAMPLES, method_label
 from ....experiments.methods.identity import label_of_parts
-from ....experiments.paths import clients_path, value_at, within
+from ....experiments.paths import clients_path, has_path, value_at, within
 from ....experiments.remedies import remedies
+from ....parts.attack.base import attacker_count
 from ....parts.partition.base import Partition
 from ....parts.schedule.base import Sampler
 from ....parts.schedule.samplers import AllClients, RoundRobin, UniformSampler
@@ -93,13 +94,20 @@ def controls(e: Experiment, clients: int | None) -> dict[str, Control]:
         "malicious": Control("number", _percent(share), "attack.malicious", unit="%")} | _built_in_privacy(e, private)
 
 
+def shown_value(e: Experiment, key: str) -> Any:
+    """The value of a control, by its key or path; None if it is empty, or the experiment has no such setting."""
+    if key in CONTROLS:
+        return controls(e, None)[key].value
+    return value_at(e, key) if has_path(e, key) else None
+
+
 def _malicious_share(e: Experiment, clients: int | None) -> float | None:
     if e.attack is None:
         return 0.0
     if isinstance(e.attack.malicious, float):
         return e.attack.malicious
-    count = e.attack.malicious_count if e.attack.malicious is None else len(e.attack.malicious)
-    return count / clients if clients else None
+    eligible = e.participation(clients).eligible if clients else ()   # a typed share is drawn among these too
+    return attacker_count(e.attack, eligible) / len(eligible) if eligible else None
 
 
 def privacy_part(e: Experiment) -> tuple[str, Part | None]:
