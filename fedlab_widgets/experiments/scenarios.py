@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from ..core.errors import BadInput
-from ..core.spec.part import Part, catalogue, catalogue_key
+from ..core.spec.part import Part, catalogue_key
 from ..core.spec.scenario import Scenario
 from .experiment import Experiment
 from .methods.identity import baseline_name
 from .paths import slot_path
-from .recipes import BOOK, Recipe
+from .recipes import Recipe
 from .standard_settings import SETTINGS
 
 Entry = type[Part] | Recipe
@@ -62,17 +62,3 @@ def experiments_of(entry: Entry) -> tuple[Experiment, Experiment]:
     run = start.changed(**{**scenario.shared, **chosen, **scenario.changes})
     baseline = {"name": baseline_name(run.name), **scenario.shared, **scenario.baseline}
     return run, setting.changed(**baseline)
-
-
-def featured() -> list[Entry]:
-    """List the recipes and parts that have a scenario. This imports all parts.
-
-    Returns:
-        The recipes in the order of `BOOK`, then the parts by slot and name.
-
-    Example:
-        >>> BOOK["scaffold"] in featured()
-        True
-    """
-    entries: list[Entry] = [*BOOK.values(), *(cls for shelf in catalogue().values() for cls in shelf.values())]
-    return [entry for entry in entries if scenario_of(entry)]

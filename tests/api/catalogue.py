@@ -17,12 +17,13 @@ from typing import NamedTuple
 import fedlab_widgets as fl
 from fedlab_widgets.core.text import listed
 from fedlab_widgets.experiments import labels
-from fedlab_widgets.experiments.demonstrations.book import demonstration_of, demonstrations
+from fedlab_widgets.experiments.demonstrations.book import demonstration_of
 from fedlab_widgets.experiments.demonstrations.papers import paper_of
 from fedlab_widgets.experiments.demonstrations.record import Demonstration, fingerprint
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
 from fedlab_widgets.studies.leaderboards.baselines import baselines, stored_results
 from fedlab_widgets.studies.leaderboards.problems import CHALLENGES
+from tests.entries import demonstrations
 
 from ..manual.bibliography import linked
 from .measurements import FILE, Store, load

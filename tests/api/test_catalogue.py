@@ -5,12 +5,12 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated
 from fedlab_widgets.experiments.demonstrations import results
-from fedlab_widgets.experiments.demonstrations.book import demonstrations
 from fedlab_widgets.experiments.demonstrations.record import demonstrate, fingerprint
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
 from fedlab_widgets.runs.comparison.rule import Effect
 from fedlab_widgets.runs.report.run_metrics import describe
 from fedlab_widgets.studies.leaderboards.baselines import stored_results
+from tests.entries import demonstrations
 from tests.small_recipes import small_recipe
 
 from ..regenerate.recipes import missing

@@ -7,6 +7,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.types import Block, Kind, PartState, UpdateLayout
 from fedlab_widgets.engine.communication import wire
 from fedlab_widgets.parts.encode.base import encoded_bytes
+from tests.engine.wire_reader import unpacked
 
 RANKS = Block("update", 24, Kind.RANKS, ((4, 5), (4,)))
 MIXED = UpdateLayout((Block("update", 6), Block("critical", 11, Kind.BITS), Block("order", 5, Kind.RANKS)))
@@ -41,13 +42,13 @@ def test_bytes_are_those_really_packed_and_come_back(codec):
     due = encoded_bytes(codec, UpdateLayout((Block("update", 6),)), torch.float32) + 4
     assert [len(m) for m in messages] == payload.bytes.tolist() == [due, due]
     assert wire.price(codec, MIXED, torch.float32) == due
-    arrived = wire.unpacked(codec, messages, MIXED, torch.float32)
+    arrived = unpacked(codec, messages, MIXED, torch.float32)
     assert torch.equal(wire.decoded(codec, arrived.tensors, MIXED, torch.float32),
                        wire.decoded(codec, payload.tensors, MIXED, torch.float32))
     back = wire.decoded(codec, arrived.tensors, MIXED, torch.float32)
     assert torch.equal(back[:, 6:], rows[:, 6:])   # to the bit, whatever the codec does to values
     assert messages[0][-4:-2] == bytes([0b01001001, 0b00000010])   # columns 0, 3, 6, 9 of 11
     with pytest.raises(ValueError, match="bytes"):
-        wire.unpacked(codec, [messages[0] + b"\0"], MIXED, torch.float32)
+        unpacked(codec, [messages[0] + b"\0"], MIXED, torch.float32)
     with pytest.raises(ValueError, match="bytes"):
-        wire.unpacked(codec, [b"\0"], MIXED, torch.float32)
+        unpacked(codec, [b"\0"], MIXED, torch.float32)

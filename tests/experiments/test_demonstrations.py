@@ -7,15 +7,16 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.bibliography import works
-from fedlab_widgets.experiments.demonstrations.book import demonstration_of, demonstrations
+from fedlab_widgets.experiments.demonstrations.book import demonstration_of
 from fedlab_widgets.experiments.demonstrations.of_papers import OF_PAPERS
 from fedlab_widgets.experiments.demonstrations.papers import papers
 from fedlab_widgets.experiments.demonstrations.results import result_of
 from fedlab_widgets.experiments.demonstrations.rivals import UNTUNED
 from fedlab_widgets.experiments.paths import value_at
 from fedlab_widgets.experiments.recipes import BOOK, book
-from fedlab_widgets.experiments.scenarios import experiments_of, featured
+from fedlab_widgets.experiments.scenarios import experiments_of
 from fedlab_widgets.experiments.wishes.search import search
+from tests.entries import demonstrations, featured
 
 from ..api.measurements import measure
 

@@ -15,10 +15,11 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, RoundEnded, Started
 from fedlab_widgets.core.spec.part import parts_in
 from fedlab_widgets.experiments.recipes import BOOK, Recipe
-from fedlab_widgets.experiments.scenarios import experiments_of, featured, scenario_of
+from fedlab_widgets.experiments.scenarios import experiments_of, scenario_of
 from fedlab_widgets.runs.comparison.rule import over_seeds
 from fedlab_widgets.runs.report.run_metrics import describe
 from fedlab_widgets.widgets.state.settings.main_controls import controls
+from tests.entries import featured
 
 SEEDS = range(1, 6)
 # Scenarios that were revised after they had been run on other seeds.

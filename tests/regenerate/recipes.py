@@ -13,9 +13,9 @@ from multiprocessing import get_context
 
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.demonstrations import results
-from fedlab_widgets.experiments.demonstrations.book import demonstrations
 from fedlab_widgets.experiments.demonstrations.record import Demonstration, fingerprint
 from fedlab_widgets.experiments.recipes import BOOK
+from tests.entries import demonstrations
 
 from ..api.catalogue_figures import write_figures
 from ..api.measurements import QUICK_SECONDS, QUICK_SEEDS, SEEDS, Store, load, measure, save

@@ -11,13 +11,14 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core.language import speaking
 from fedlab_widgets.experiments.recipes import BOOK
-from fedlab_widgets.experiments.scenarios import experiments_of, featured
+from fedlab_widgets.experiments.scenarios import experiments_of
 from fedlab_widgets.runs.report.differences import differing, names, settings
 from fedlab_widgets.runs.report.run_names import run_names
 from fedlab_widgets.runs.store import run_list
 from fedlab_widgets.runs.store.about import BY, About
 from fedlab_widgets.runs.store.run_folder import RunFolder
 from fedlab_widgets.runs.store.run_list import End, find, list_runs, titles
+from tests.entries import featured
 
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10))
 

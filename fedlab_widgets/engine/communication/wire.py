@@ -114,23 +114,6 @@ def packed(encode: Encode, payload: Payload, space: UpdateLayout, i: int) -> byt
                      *(_stream(b, payload.tensors[_key(b.name)][i].cpu().numpy()) for b in plain)])
 
 
-def unpacked(encode: Encode, messages: list[bytes], space: UpdateLayout, dtype: torch.dtype) -> Payload:
-    """The inverse of `packed` for C clients. Raises ValueError when a length is wrong."""
-    plain = native(space)
-    if not plain:
-        return encode.unpack(messages, coded(space), dtype)
-    tail, values = sum(map(native_price, plain)), coded(space)
-    heads = [m[:len(m) - tail] for m in messages]
-    if any(len(m) < tail for m in messages) or not values.width and any(heads):
-        raise ValueError(f"a message has {min(map(len, messages))} bytes, expected {price(encode, space, dtype)}")
-    payload = (encode.unpack(heads, values, dtype) if values.width
-               else Payload({}, torch.zeros(len(messages), dtype=torch.int64)))
-    ends = np.cumsum([0, *map(native_price, plain)])
-    found = {_key(b.name): torch.stack([_codes(b, m[len(m) - tail:][a:z]) for m in messages])
-             for b, (a, z) in zip(plain, pairwise(ends.tolist()), strict=True)}
-    return Payload(payload.tensors | found, payload.bytes + tail)
-
-
 def _key(name: str) -> str:
     return f"native {name}"
 
@@ -141,12 +124,3 @@ def _stream(block: Block, codes: np.ndarray) -> bytes:
         found.append((codes[at:at + n, None] >> np.arange(each) & 1).astype(np.uint8).ravel())
         at += n
     return np.packbits(np.concatenate(found), bitorder="little").tobytes()
-
-
-def _codes(block: Block, raw: bytes) -> Tensor:
-    stream, at, found = np.unpackbits(np.frombuffer(raw, np.uint8), bitorder="little"), 0, []
-    for n, each in bits(block):
-        piece = stream[at:at + n * each].reshape(n, each).astype(np.int32)
-        found.append(piece @ (1 << np.arange(each, dtype=np.int32)) if each else np.zeros(n, np.int32))
-        at += n * each
-    return torch.from_numpy(np.concatenate(found)).to(torch.uint8 if block.kind is Kind.BITS else torch.int32)

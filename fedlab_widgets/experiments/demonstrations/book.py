@@ -17,11 +17,6 @@ from .record import Demonstration
 UPLOAD = "bytes_up"  # the column of the history that a scenario names
 
 
-def demonstrations() -> list[Demonstration]:
-    """Those of all recipes, in their order."""
-    return [each for recipe in BOOK.values() for each in _of_recipe(recipe)]
-
-
 def demonstration_of(entry: Entry) -> Demonstration | None:
     """The one that the lab trains. A part without a scenario borrows that of a recipe in which it is the difference.
 

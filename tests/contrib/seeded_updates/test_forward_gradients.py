@@ -21,6 +21,7 @@ from fedlab_widgets.parts.encode import LogByte
 from fedlab_widgets.parts.local import ForwardGradients
 from fedlab_widgets.parts.schedule import ComeAndGo, Synchronous
 from fedlab_widgets.parts.server import ServerMomentum
+from tests.engine.wire_reader import unpacked
 
 
 def plan_of(e, **changes):
@@ -171,7 +172,7 @@ class Replica:
     def hear(self, said):
         e, world = self.plan.experiment, self.plan.world
         cohort, clock = e.schedule.next(world, self.state)
-        payload = wire.unpacked(e.encode, said, self.plan.space, world.dtype)
+        payload = unpacked(e.encode, said, self.plan.space, world.dtype)
         rows = wire.decoded(e.encode, payload.tensors, self.plan.space, world.dtype)
         combined, *_ = combine(self.plan, self.state, cohort, iter([rows]))
         value = e.local.settle(world, self.plan.meant.split(combined.value), self.state.memory["local"], 1.0)

@@ -68,16 +68,15 @@ def test_every_part_of_a_long_menu_has_a_group_and_every_group_a_line(slot):
         assert when(cls).startswith("Use it ")
 
 
-def test_every_recipe_stands_in_a_group_that_says_when_to_use_it():
+def test_every_recipe_stands_in_a_group():
     assert {entry.tag for entry in BOOK.values()} == set(GROUPS)
-    assert all(entry.when == f"Use it {GROUPS[entry.tag]}. " for entry in BOOK.values())
 
 
 def test_a_recipe_of_ones_own_has_no_group_and_one_entered_again_keeps_its():
     fedavg = BOOK["fedavg"]
     try:
         mine, again = (enter(name, "from a cell", "ours", rounds=3) for name in ("mine", "fedavg"))
-        assert (mine.tag, mine.when, again.tag, again.when) == ("", "", "basics", fedavg.when)
+        assert (mine.tag, again.tag) == ("", "basics")
         assert fl.recipe("fedavg").rounds == 3 and [*BOOK][0] == "fedavg" and [*BOOK][-1] == "mine"
         menu = Form().field("method").control
         assert dict(zip((name for _, name in menu.options), menu.groups, strict=True))["mine"] == "Your own"

@@ -4,10 +4,11 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.recipes import BOOK
-from fedlab_widgets.experiments.scenarios import experiments_of, featured
+from fedlab_widgets.experiments.scenarios import experiments_of
 from fedlab_widgets.widgets.state import demonstrating
 from fedlab_widgets.widgets.state.settings import verdict
 from fedlab_widgets.widgets.state.settings.privacy_questions import DP_SGD
+from tests.entries import featured
 
 pytestmark = pytest.mark.slow
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
