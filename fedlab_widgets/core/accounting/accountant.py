@@ -35,6 +35,14 @@ def _require_whole(field, value, low, remedy, high=math.inf):
              f"an integer from {low} to {high}".replace(" to inf", " up"), remedy)
 
 
+def check_noise_and_delta(z: float, delta: float, usual: int = 1) -> None:
+    """Raise ValueError unless a ledger can account for them. The message suggests the `usual` noise multiplier."""
+    _require(isinstance(z, Real) and (z == 0 or LEAST_NOISE <= z < math.inf), "noise_multiplier", z,
+             f"0 (no noise) or a finite number of at least {LEAST_NOISE}", f"{usual} is a common starting value")
+    _require(isinstance(delta, Real) and 0 < delta < 1, "delta", delta, "between 0 and 1, both excluded",
+             "use well under 1 / clients, see suggested_delta")
+
+
 @dataclass(frozen=True)
 class PoissonSampling:
     """Every client joins a round independently with probability ``q``; neighbours: one client more or less.
@@ -109,13 +117,10 @@ class Ledger:
     other_cost: float = 0.0
 
     def __post_init__(self):
-        z, kinds = self.noise_multiplier, (PoissonSampling, FixedSampling, InTurnSampling, Everyone)
+        kinds = (PoissonSampling, FixedSampling, InTurnSampling, Everyone)
         _require(isinstance(self.sampling, kinds), "sampling", self.sampling,
                  ", ".join(kind.__name__ for kind in kinds), "describe any other selection as Everyone()")
-        _require(isinstance(z, Real) and (z == 0 or LEAST_NOISE <= z < math.inf), "noise_multiplier", z,
-                 f"0 (no noise) or a finite number of at least {LEAST_NOISE}", "1 is a common starting value")
-        _require(isinstance(self.delta, Real) and 0 < self.delta < 1, "delta", self.delta,
-                 "between 0 and 1, both excluded", "use well under 1 / clients, see suggested_delta")
+        check_noise_and_delta(self.noise_multiplier, self.delta)
 
     @property
     def relation(self) -> str:

@@ -10,7 +10,7 @@ import math
 from dataclasses import dataclass
 from functools import cache
 
-from .accountant import HOPELESS, LEAST_NOISE, _require, _require_whole
+from .accountant import HOPELESS, _require_whole, check_noise_and_delta
 from .zcdp_ledger import least_noise
 
 
@@ -29,11 +29,7 @@ class LocalLedger:
     relation = "replace all that one client holds, seen by the server"
 
     def __post_init__(self):
-        z = self.noise_multiplier
-        _require(z == 0 or LEAST_NOISE <= z < math.inf, "noise_multiplier", z,
-                 f"0 (no noise) or a finite number of at least {LEAST_NOISE}", "10 is a common starting value")
-        _require(0 < self.delta < 1, "delta", self.delta, "between 0 and 1, both excluded",
-                 "use well under 1 / clients")
+        check_noise_and_delta(self.noise_multiplier, self.delta, usual=10)
 
     @property
     def method(self) -> str:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any
 
-from .accountant import HOPELESS, LEAST_NOISE, _require, _require_whole
+from .accountant import HOPELESS, LEAST_NOISE, _require, _require_whole, check_noise_and_delta
 
 
 @dataclass(frozen=True)
@@ -32,11 +32,7 @@ class ZCDPLedger:
     method = "zCDP by RDP, no sampling"
 
     def __post_init__(self) -> None:
-        z = self.noise_multiplier
-        _require(z == 0 or LEAST_NOISE <= z < math.inf, "noise_multiplier", z,
-                 f"0 (no noise) or a finite number of at least {LEAST_NOISE}", "1 is a common starting value")
-        _require(0 < self.delta < 1, "delta", self.delta, "between 0 and 1, both excluded",
-                 "use well under 1 / clients")
+        check_noise_and_delta(self.noise_multiplier, self.delta)
 
     def epsilon(self, rounds: int) -> float:
         """Epsilon after `rounds` sums: an upper bound, 0.0 before the first, inf unnoised."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass, replace
 
-from ...core.accounting.accountant import LEAST_NOISE, _require, _require_whole
+from ...core.accounting.accountant import _require, _require_whole, check_noise_and_delta
 from .prefix_sum_noise import MECHANISMS, sensitivities
 
 
@@ -29,15 +29,11 @@ class RunLedger:
     relation = "add or remove one client"
 
     def __post_init__(self):
-        z = self.noise_multiplier
         _require(self.mechanism in MECHANISMS, "mechanism", self.mechanism, f"one of {', '.join(MECHANISMS)}",
                  "choose one")
         _require_whole("rounds", self.rounds, 1, "correlated noise is constructed for a fixed number of rounds")
         _require_whole("separation", self.separation, 1, "1 means that a client participates in every round")
-        _require(z == 0 or LEAST_NOISE <= z < math.inf, "noise_multiplier", z,
-                 f"0 (no noise) or a finite number of at least {LEAST_NOISE}", "1 is a common starting value")
-        _require(0 < self.delta < 1, "delta", self.delta, "between 0 and 1, both excluded",
-                 "use well under 1 / clients, see suggested_delta")
+        check_noise_and_delta(self.noise_multiplier, self.delta)
 
     @property
     def times(self) -> int:
