@@ -9,7 +9,7 @@ Letters: Z groups, Y predictions, S clients, B a batch of tables.
 
 import numpy as np
 
-from .pid_binary import unique_two
+from .pid_binary import _ratio, unique_two
 
 ATOMS = ("unique", "redundant", "masked", "client_unique", "global_disparity", "local_disparity")
 CLOSE = 3e-8  # nats between the two bounds at which we stop improving them
@@ -254,9 +254,3 @@ def _certificate(q, worth, zy, zs, upper):
         guess = guess * c
         guess /= guess.sum(0)
     return best
-
-
-def _ratio(over, under):
-    """over / under, and 0 where both are 0."""
-    over, under = np.broadcast_arrays(over, under)
-    return np.divide(over, under, out=np.zeros_like(over), where=under > 0)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import torch
 from torch import Tensor, nn
 
+from ...core.data.persons import range_positions
 from ...core.float64 import device_for
 from ...core.random import seeds
 from ...core.world import World
@@ -51,6 +52,5 @@ def held_out(world: World, ids: Tensor, k: int) -> Tensor:
     """The first rows [m] of the whole bags of k in what clients ids [C] hold out."""
     shards = world.shards
     bags = (shards.rows[ids] - shards.train[ids]) // k
-    place = torch.repeat_interleave(torch.arange(len(ids)), bags)
-    within = torch.arange(len(place)) - torch.repeat_interleave(bags.cumsum(0) - bags, bags)
+    place, within = range_positions(bags)
     return ((shards.offsets[ids] + shards.train[ids])[place] + k * within).to(world.device)

@@ -14,7 +14,7 @@ from ..errors import BadInput
 from ..random import seeds
 from .activation import Activation
 from .lazy_inputs import LazyInputs
-from .persons import NO_IDS, Persons
+from .persons import NO_IDS, Persons, range_positions
 from .stratify import stratified
 from .targets import IGNORE, KINDS, infer_kind
 
@@ -261,8 +261,7 @@ class Shards:
         [R], on the host."""
         first = self.offsets[ids] + self.train[ids]
         count = self.rows[ids] - self.train[ids]
-        place = torch.repeat_interleave(torch.arange(len(ids)), count)
-        within = torch.arange(len(place)) - torch.repeat_interleave(count.cumsum(0) - count, count)
+        place, within = range_positions(count)
         return (first[place] + within).to(self.y.device), place
 
     def batch(self, rows: Tensor) -> tuple[Any, Tensor]:

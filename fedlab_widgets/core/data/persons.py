@@ -37,7 +37,7 @@ class Persons:
     @classmethod
     def of(cls, ids: Tensor, offsets: Tensor, train: Tensor) -> Persons:
         """Group the `train` [N] samples from `offsets` [N] on by their `ids`. All are on the CPU."""
-        client, within = _positions(train)
+        client, within = range_positions(train)
         samples = offsets[client] + within
         stride = int(ids.max()) + 1
         keys, order = (client * stride + ids[samples]).sort(stable=True)
@@ -61,7 +61,7 @@ class Persons:
         """
         batch, column = (positions < self.counts[clients, None]).nonzero(as_tuple=True)
         persons = self.first[clients[batch]] + positions[batch, column]
-        drawn, within = _positions(self.starts[persons + 1] - self.starts[persons])
+        drawn, within = range_positions(self.starts[persons + 1] - self.starts[persons])
         return self.samples[self.starts[persons[drawn]] + within], batch[drawn].bincount(minlength=len(clients))
 
 
@@ -84,7 +84,7 @@ def samples_per_id(ids: Tensor) -> float:
     return float(ids.unique(return_counts=True)[1].square().sum()) / max(len(ids), 1)
 
 
-def _positions(lengths: Tensor) -> tuple[Tensor, Tensor]:
+def range_positions(lengths: Tensor) -> tuple[Tensor, Tensor]:
     """For each item of consecutive ranges with these lengths: its range, and its position within that."""
     owner = torch.repeat_interleave(lengths)
     return owner, torch.arange(len(owner)) - (lengths.cumsum(0) - lengths)[owner]

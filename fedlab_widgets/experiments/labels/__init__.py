@@ -14,6 +14,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
+from ...core.spec.aliases import is_built_in
 from ...core.spec.bibliography import expand, source_paragraph
 from ...core.spec.part import Part
 from ..part_labels import capitalised, own_text, part_label
@@ -93,7 +94,7 @@ def part_paper(cls: type) -> str:
     >>> part_paper(fl.Krum)[:16], part_paper(fl.Krum)[-32:]
     ('Blanchard et al.', 'NeurIPS 2017 (arXiv 1703.02757).')
     """
-    return expand(part_source(cls)) if _is_built_in(cls) else part_source(cls)
+    return expand(part_source(cls)) if is_built_in(cls) else part_source(cls)
 
 
 def part_source(cls: type) -> str:
@@ -181,17 +182,13 @@ def value_label(value: Any) -> str:
     return f"{value:.12g}" if isinstance(value, float) else str(value)
 
 
-def _is_built_in(cls: type) -> bool:
-    return cls.__module__.partition(".")[0] == PACKAGE
-
-
 def _slot_entry(slot: str) -> list[str]:
     return table("fields")["experiment"].get(slot) or [slot.replace("_", " "), ""]
 
 
 def _declaring_class(cls: type[BaseModel], name: str) -> type[BaseModel]:
     """The nearest built-in class with this field, or the class itself if the field is the user's own."""
-    return next((base for base in cls.__mro__ if _is_built_in(base) and issubclass(base, BaseModel)
+    return next((base for base in cls.__mro__ if is_built_in(base) and issubclass(base, BaseModel)
                  and name in base.model_fields), cls)
 
 
@@ -200,7 +197,7 @@ def _field_entry(cls: type[BaseModel], name: str) -> list[str]:
     if name in cls.model_fields and (title := cls.model_fields[name].title):
         return [title]
     cls = _declaring_class(cls, name)
-    if not _is_built_in(cls):
+    if not is_built_in(cls):
         return []
     if not issubclass(cls, Part):
         return table("fields").get("evaluate" if cls.__name__ == "Evaluation" else "experiment", {}).get(name, [])

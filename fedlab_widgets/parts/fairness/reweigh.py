@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Literal
 import torch
 from pydantic import Field
 
+from ...core.data.persons import range_positions
 from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.spec.plain_version import plain_version
@@ -66,8 +67,7 @@ class Reweigh(Fairness):
     def answer(self, world, start, ids):
         shards, L = world.shards, len(world.data.labels)
         first, count = shards.offsets[ids], shards.train[ids]
-        place = torch.repeat_interleave(torch.arange(len(ids)), count)
-        within = torch.arange(len(place)) - torch.repeat_interleave(count.cumsum(0) - count, count)
+        place, within = range_positions(count)
         rows = (first[place] + within).to(world.device)
         cell = shards.group[rows] * L + shards.y[rows] + place.to(world.device) * self.asks(world)
         counts = torch.bincount(cell, minlength=len(ids) * self.asks(world))
