@@ -10,11 +10,12 @@ from typing import TYPE_CHECKING
 from ...core.errors import BadInput
 from ...core.events import Event, Started, Stopped
 from ...disparity import reading
+from ...drawing.svg import svg
 from ...drawing.view_html import page
 from ...experiments.methods.identity import label_of_parts
+from ..figures.over_rounds import convergence
 from ..store.lineage import described
 from ..store.stored_run import StoredRun
-from .accuracy_picture import accuracy_picture
 from .headline_metric import headline_of
 from .notes import notes_of
 from .predictions import group_sizes, last_of_groups, of_run
@@ -105,11 +106,12 @@ def html(run: StoredRun) -> str:
     drawn = ""
     if len(read):
         said += [*made(run), result(reported, read.iloc[-1]), against_full_tuning(run.events)]
-        if headline_of(run.experiment, run.events).predicts:
+        metric = headline_of(run.experiment, run.events)
+        if metric.predicts:
             said += [by_group(reported), f"{told}." if (told := seeds(run)) else ""]
             said.append(_disparity(reported))
         said += [*partial_mitigations(run), *absences(run)]
-        drawn = accuracy_picture(run)
+        drawn = svg(convergence(run).chart, f"{metric.label} by round", 600)
     said += departures(run)
     drawn = page({name: run.views.get(name, []) for name in run.experiment.net.makes}) or drawn
     if "writing" in run.views:
