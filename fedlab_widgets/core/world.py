@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
@@ -17,6 +16,7 @@ from torch import Tensor, nn
 from . import mixed_precision, plain_path
 from .data.client_data import Data, Shards
 from .data.lazy_inputs import LazyInputs
+from .errors import BadInput
 from .fast.batched_mlp import Stack
 from .fast.conv_net import ConvNet, channels_last, needs_channels_first
 from .fast.decoder import FusedDecoder
@@ -299,15 +299,15 @@ class World:
         return model
 
     def flattened(self, model: nn.Module) -> Tensor:
-        """The flat model [P] of a trained copy. Warns about changed buffers that it has no place for."""
+        """The flat model [P] of a trained copy. Raises BadInput for a changed buffer that it has no place for."""
         placed, after = set(self.layout.buffer_names), dict(model.named_buffers())
         constant = {name: buffer for name, buffer in self.net.named_buffers()
                     if not (name in placed or name.endswith("num_batches_tracked"))}
         saved = self.net.state_dict() if constant else {}
         if name := first_changed({name: buffer for name, buffer in constant.items() if name in saved}, after):
-            warnings.warn("a buffer that was constant on the trial batch changed during local training; it is not "
-                          f"aggregated and is reset every round: {name}. If it belongs to a frozen layer, keep "
-                          "that layer in eval mode", stacklevel=1)
+            raise BadInput(f"the buffer {name} changed during local training, but not on the trial batch, so it would "
+                           "be reset every round; keep a frozen layer in eval mode, or register a buffer that need "
+                           "not last with persistent=False")
         return self.layout.flatten(model, self.dtype, self.device)
 
     def losses(self, outputs: Tensor, y: Tensor) -> Tensor:

@@ -20,14 +20,6 @@ def no_effect(part: Part, reason: str, fix: str, *changes: dict[str, Any]) -> Pr
     return Problem(f"{part._title} has no effect {reason}", fix, changes=changes)
 
 
-def switched_off(part: Part, *fields: str, at: float = 0) -> Iterator[Problem]:
-    """The warning if all these fields have the value at which the part does nothing."""
-    if all(getattr(part, name) == at for name in fields):
-        usual = {name: type(part).model_fields[name].default for name in fields}
-        yield no_effect(part, f"with {' = '.join(fields)} = {at:g}", f"set {fields[0]} to {usual[fields[0]]:g}",
-                        {f".{name}": value for name, value in usual.items()})
-
-
 def single_client(part: Part, plan: Plan) -> Iterator[Problem]:
     """The warning of a part that balances clients against each other, if there is only one."""
     if len(plan.world.eligible) == 1:

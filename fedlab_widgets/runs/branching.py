@@ -13,6 +13,7 @@ from typing import Any
 from ..core.errors import BadInput
 from ..core.events import Branched, Checkpointed, Evaluated, Event, Failed, RoundEnded, Started, Stopped, Warned
 from ..core.spec.part import parts_in
+from ..core.spec.problem import refuse
 from ..core.threads import one_thread
 from ..core.types import RunState, Stop, never
 from ..core.user_code.user_objects import UserObject
@@ -25,6 +26,7 @@ from ..engine.privacy.privacy_record import BRANCH, PrivacyRecord
 from ..engine.recording.federation_record import federation_record
 from ..experiments.editing import continued
 from ..experiments.experiment import Experiment
+from ..experiments.no_effect import ineffective
 from .preparation import placed
 from .store import event_log
 from .store.extension import extended, with_same_noise
@@ -149,6 +151,7 @@ def create(lineage: Lineage, round: int, new: Experiment, out: str | Path | None
     known, later = _split(lineage.events, round, new.rounds)
     plan, executor = placed(new, known, stored=not changes.keys() - {"rounds"}, **where)
     if changes:
+        refuse(problem for problem in ineffective(new, plan.world.clients) if problem.paths[0] in changes)
         check_plans(lineage.plan(round)[0], plan, round)
     states = {SNAPSHOT: lineage.state(round, plan, stop)}
     if new.evaluate.keeps_best and (best := Monitor(new.evaluate, known, new).best_round):

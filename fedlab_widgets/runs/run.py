@@ -28,6 +28,7 @@ from ..disparity.predictions import Predictions
 from ..engine.execution.executors import Executor
 from ..engine.plan import begin
 from ..experiments.experiment import Experiment
+from ..experiments.no_effect import refuse_ineffective
 from ..experiments.path_aliases import our_changes
 from ..stored.privacy_corrections import warn_if_epsilon_was_wrong
 from .preparation import ready, reopened
@@ -860,6 +861,7 @@ def run(
     if seed is not None:
         experiment = experiment.changed(seed=seed)
     plan, placed_executor = ready(experiment, executor, device, workers, chunk)
+    refuse_ineffective(plan)
     path = folder_for(experiment, out)
     if seeds == 1:
         experiments = [experiment]

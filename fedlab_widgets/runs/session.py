@@ -18,6 +18,7 @@ from ..engine.execution.executors import Executor
 from ..engine.loop import rounds
 from ..engine.plan import Plan, begin
 from ..experiments.experiment import Experiment
+from ..experiments.no_effect import refuse_ineffective
 from .preparation import ready
 from .quick_try import cut
 from .run_settings import settings
@@ -56,6 +57,7 @@ def stream(
     experiment = cut(experiment)  # to fewer rounds, if the environment asks for a quick try
     experiment = refreshed(experiment)  # its fingerprints describe the user's objects as they are now
     plan, executor = ready(experiment, executor, device)
+    refuse_ineffective(plan)
     return on_one_thread(_events(plan, executor, stop))
 
 

@@ -26,6 +26,7 @@ from ..engine.execution.executors import Executor
 from ..engine.plan import Plan, begin
 from ..engine.privacy.privacy_record import PrivacyRecord
 from ..experiments.experiment import Experiment
+from ..experiments.no_effect import refuse_ineffective
 from .preparation import ready
 from .progress import bar
 from .quick_try import cut
@@ -65,6 +66,7 @@ def steps(experiment: Experiment, out: str | Path | None = None, executor: Execu
     """
     refuse_unknown(steps, unknown)
     plan, executor = ready(refreshed(cut(experiment)), executor, device)
+    refuse_ineffective(plan)
     folder = RunFolder.create(folder_for(plan.experiment, out), plan.experiment, numbered=out is None)
     results = on_one_thread(_results(folder, plan, begin(plan), executor, never, False, [], observe=True, stacklevel=3))
     _OPEN.add(results)

@@ -47,7 +47,7 @@ def parsed(text: str) -> Experiment:
     fields = json.loads(text, object_hook=checked)
     if fields["task"]["part"] not in ALLOWED["task"] or fields.keys() - {"schema", AUTO, *Experiment.model_fields}:
         raise ValueError("the experiment is not one for sites")
-    e = Experiment.from_json(text)   # the task checks each part in its slot
+    e = Experiment.from_json(text, custom_parts=())   # the task checks each part in its slot
     if e.to_json() != text:
         raise ValueError("the experiment is not written out in full")
     refuse(task_of(e).noise_problems(e))

@@ -20,6 +20,7 @@ from ..core.world import seed_of
 from ..engine.plan import Plan
 from ..engine.privacy.privacy_record import PrivacyRecord
 from ..experiments.experiment import Experiment
+from ..experiments.no_effect import refuse_ineffective
 from ..runs.preparation import ready
 from ..runs.quick_try import cut
 from .audit.canary_clients import central_scores, local_scores, noiseless_coordinates
@@ -110,6 +111,7 @@ def audit_privacy(experiment: Experiment) -> PrivacyAudit:
         'consistent'
     """
     plan, _ = ready(e := cut(experiment), None, "cpu")
+    refuse_ineffective(plan)
     for problem in _incompatibilities(plan):
         raise BadInput(problem)
     claim = stated = PrivacyRecord(e).of_training()

@@ -15,7 +15,7 @@ import torch
 from ..core.data.headline import Headline
 from ..core.errors import BadInput, DiskProblem
 from ..core.events import Evaluated, Failed, Stopped
-from ..core.threads import one_thread
+from ..core.threads import on_one_thread, one_thread
 from ..core.types import Interrupted, Stop
 from ..core.user_code.fingerprint import fingerprint
 from ..core.user_code.user_objects import code_versions, is_custom_class
@@ -25,12 +25,13 @@ from ..engine.metrics.early_stopping import Monitor
 from ..engine.metrics.evaluation import measure, readings, started
 from ..engine.plan import begin, prepare
 from ..experiments.experiment import Evaluation, Experiment
+from ..experiments.no_effect import refuse_ineffective
 from ..parts.distribute.broadcast import Broadcast
 from ..parts.evaluate.accuracy import Accuracy
 from ..runs.preparation import ready
 from ..runs.report.headline_metric import headline_of
 from ..runs.run_settings import settings
-from ..runs.session import stream
+from ..runs.session import _events
 from ..runs.store.private_folder import OWNER_ONLY, ignore_in_git, is_confidential, make_folder
 from .shapley import Coalition
 
@@ -48,6 +49,7 @@ class Coalitions:
     def __init__(self, e: Experiment, metric: str | None, higher_is_better: bool | None, folder: Path,
                  executor: Executor | None, device: str | None):
         self.plan, settled = ready(e, executor, device)
+        refuse_ineffective(self.plan)
         if "clients" not in type(e.schedule).model_fields:
             raise BadInput(f"schedule = {e.schedule._title} selects its own clients, so it cannot train a "
                            "given coalition; use schedule=fl.Synchronous()")
@@ -86,7 +88,8 @@ class Coalitions:
         """Add a coalition to `values`. Raises Interrupted when `stop` says so."""
         value = None
         with self._naming(coalition):
-            for event in stream(self._of(coalition), self.executor, self.device, stop):
+            plan, executor = ready(self._of(coalition), self.executor, self.device)   # it may lack the attackers
+            for event in on_one_thread(_events(plan, executor, stop)):
                 if isinstance(event, Stopped) and event.reason != "finished":
                     raise Interrupted
                 if isinstance(event, Evaluated):

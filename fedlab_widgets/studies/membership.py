@@ -17,6 +17,7 @@ from ..engine.loop import rounds
 from ..engine.plan import Plan, begin
 from ..engine.samples.sample_owners import owners_of
 from ..experiments.experiment import Evaluation, Experiment
+from ..experiments.no_effect import refuse_ineffective
 from ..parts.evaluate.accuracy import Accuracy
 from ..parts.probe.truth import auc, caught
 from ..parts.task.base import Classification
@@ -83,7 +84,7 @@ def membership(experiment: Experiment, shadows: int = 16) -> Membership:
     if type(shadows) is not int or not FEWEST <= shadows <= MOST:
         raise BadInput(f"shadows = {shadows!r:.20} must be an integer from {FEWEST} to {MOST}; 16 is enough for a "
                        "first estimate")
-    ready(experiment := cut(experiment), None, "cpu")   # refuses what cannot run
+    refuse_ineffective(ready(experiment := cut(experiment), None, "cpu")[0])   # refuses what cannot run
     quiet = experiment.changed(probe=(), evaluate=Evaluation(every=100_000, clients=1, readings=(Accuracy(),)))
     with one_thread():
         runs = [_run(quiet.changed(seed=(experiment.seed + i) % 2**53)) for i in range(shadows + 1)]

@@ -55,7 +55,7 @@ def open_sweep(folder: str | Path) -> Sweep:
         raise BadInput(f"{path} holds a run, not a sweep; open it with fl.open_run")
     manifest, experiment = Manifest.read(path) or _inferred(path), None
     with suppress(BadInput):   # a class that is not defined in this process
-        experiment = Experiment.from_json(manifest.experiment)
+        experiment = Experiment.from_json(manifest.experiment, custom_parts=())
     sweep = with_earlier_calls(manifest, path).opened(path, experiment, manifest.runs)
     for text in (*failure_warnings(sweep.data.to_dict("records"), sweep.axes), *version_warnings(sweep.notes)):
         warnings.warn(text, stacklevel=2)

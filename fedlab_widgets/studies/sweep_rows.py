@@ -10,7 +10,7 @@ from typing import Any
 
 from ..core.errors import BadInput
 from ..core.spec.aliases import renamed
-from ..core.spec.problem import problems_of
+from ..core.spec.problem import problems_of, refuse
 from ..core.text import listed
 from ..core.user_code.user_objects import refreshed
 from ..engine.execution.executors import Executor
@@ -19,6 +19,7 @@ from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
 from ..experiments.methods.algorithm import as_method
+from ..experiments.no_effect import ineffective_in_all
 from ..experiments.path_aliases import our_path
 from ..runs.preparation import ready
 from ..runs.quick_try import cut
@@ -90,9 +91,11 @@ class Rows:
         metrics = []
         for names, cell in self.cells.items():
             with blaming(names):
-                data = ready(cell, self._executor, self._device)[0].world.data
-                metrics.append(PrimaryMetric.of_task(cell.net.own_task or cell.task, data))
-                del data  # or the device would hold two copies while the next is made
+                world = ready(cell, self._executor, self._device)[0].world
+                problems = ineffective_in_all(cell, world.clients, self.cells.values())
+                refuse(problem for problem in problems if not {*problem.paths} & {*self._tuned})
+                metrics.append(PrimaryMetric.of_task(cell.net.own_task or cell.task, world.data))
+                del world  # or the device would hold two copies while the next is made
         if len({each.positives for each in metrics}) > 1:  # no one class can head the table
             metrics = [replace(each, positives=()) for each in metrics]
         labels = sorted({each.label for each in metrics})

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from ..core.errors import BadInput
 from ..core.spec.aliases import renamed
 from ..core.spec.part import parts_in
+from ..core.spec.problem import refuse
 from ..core.text import listed
 from ..core.threads import one_thread
 from ..engine.metrics.early_stopping import selects_model
@@ -22,6 +23,7 @@ from ..engine.metrics.evaluation import accuracies, measure
 from ..engine.metrics.scoring import spread
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
+from ..experiments.no_effect import ineffective_in_all
 from ..runs.preparation import ready, reopened
 from ..runs.report.headline_metric import PERSONAL
 from ..runs.report.primary_metric import client_history
@@ -141,6 +143,8 @@ class Search:
             with blaming(trial):
                 plan = ready(cell, grid.executor, grid.device)[0]
                 require_validation(plan.world.data)
+                problems = ineffective_in_all(cell, plan.world.clients, cells.values())
+                refuse(problem for problem in problems if {*problem.paths} & {*tune})
             if excludes_clients(plan):
                 partly_eligible.add(trial)
                 cells[trial] = cell = cls.trial_of(cell, select=False)   # excluded clients would have a say

@@ -33,6 +33,7 @@ from ..engine.execution.executors import Executor
 from ..engine.metrics.early_stopping import Monitor, selects_model
 from ..engine.plan import Plan
 from ..experiments.experiment import Evaluation, Experiment
+from ..experiments.no_effect import refuse_ineffective
 from ..experiments.path_aliases import our_path
 from ..experiments.paths import value_at, within
 from ..parts.evaluate.accuracy import Accuracy
@@ -256,7 +257,7 @@ def _proposed(experiment: Experiment, seconds: float, executor: Executor | None,
     if fixed and axes is not None:
         raise BadInput(f"fixed = {fixed!r} applies only to the default space; leave these paths out of your space")
     e = refreshed(cut(experiment))
-    metric, seeds = _checked_metric(e, seconds, executor, device), trial_seeds(e, tune_seeds)
+    metric, seeds = _checked_metric(e, seconds, executor, device, axes), trial_seeds(e, tune_seeds)
     space = Space({path: sorted(axis) for path, axis in _axes(e, fixed, True).items()} if axes is None else axes, e)
     propose, began = proposer_of(name, space, e), time.monotonic()
     yours = {key: value_at(e, our_path(key, [e])) for key in space.values}
@@ -291,13 +292,16 @@ def _proposed(experiment: Experiment, seconds: float, executor: Executor | None,
     return replace(found, seconds=time.monotonic() - began)
 
 
-def _checked_metric(e: Experiment, seconds: float, executor: Executor | None, device: str | None) -> PrimaryMetric:
+def _checked_metric(e: Experiment, seconds: float, executor: Executor | None, device: str | None,
+                    space: Any = None) -> PrimaryMetric:
     """The metric that ranks trials. Raises BadInput if there can be no search."""
     if not isinstance(seconds, (int, float)) or not 0 < seconds <= 86_400:
         raise BadInput(f"seconds = {seconds!r} is not allowed: expected a number above 0 and at most 86400")
     if isinstance(e, Experiment) and e.task.at_sites:   # `ready` refuses other types
         raise BadInput("every trial would need the sites' approval; tune with task=fl.Sites.simulated(files, schema)")
-    require_validation(data := ready(e, executor, device)[0].world.data)
+    plan = ready(e, executor, device)[0]
+    refuse_ineffective(plan, varied=space if isinstance(space, Mapping) else ())
+    require_validation(data := plan.world.data)
     return PrimaryMetric.of_task(e.net.own_task or e.task, data)
 
 

@@ -117,8 +117,9 @@ def test_an_earlier_spec_is_told_apart_by_its_fields():
         return type(fl.Experiment.from_json(json.dumps({"aggregate": {"part": "krum", **fields}})).aggregate)
 
     assert read(share=0.1) is Krum and read(**dict(fl.Krum())) is fl.Krum
-    with pytest.warns(UserWarning, match="custom_parts"):
-        assert read() is fl.Krum
+    with pytest.raises(fl.BadInput, match="custom_parts"):
+        read()
+    assert type(fl.Experiment.from_json('{"aggregate": {"part": "krum"}, "custom_parts": []}').aggregate) is fl.Krum
 
 
 @pytest.mark.slow

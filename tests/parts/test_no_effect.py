@@ -17,31 +17,17 @@ ONE_CLIENT, ONE_STEP = {"partition": fl.IID(clients=1)}, {"local.steps": 1}
 UNMIXED = {"partition": fl.ByGroup(clients=4, skew=1.0)}
 # Path, the part, and the settings under which it does nothing. With its defaults on BASE, each has an effect.
 INERT = [
-    ("local.correct", fl.Proximal(mu=0), {}),
     ("local.correct", fl.Proximal(), ONE_STEP),
     ("local.correct", fl.Proximal(), {"local.batch": None}),
     ("local.correct", fl.ControlVariate(), ONE_CLIENT),
     ("local.correct", fl.ControlVariate(), ONE_STEP),
     ("local.correct", fl.NormaliseSteps(), {"local.steps": 3}),
-    ("local.correct", fl.Contrastive(mu=0), {}),
-    ("local.correct", fl.L1Penalty(strength=0), {}),
     ("fairness", fl.Reweigh(), {"task": fl.Digits()}),
     ("fairness", fl.Reweigh(scope="local"), UNMIXED),
     ("fairness", fl.ParityPenalty(), UNMIXED),
-    ("fairness", fl.ParityPenalty(weight=0), {}),
-    ("fairness", fl.FairBatch(step=0), {}),
-    ("fairness", fl.WorstGroup(step=0), {}),
-    ("fairness", fl.FairWeights(beta=0), {}),
     ("fairness", fl.FairWeights(), ONE_CLIENT),
-    ("fairness", fl.Steer(unique=0, redundant=0, masked=0), {}),
-    ("fairness", fl.AFL(rate=0), {}),
     ("fairness", fl.AFL(), ONE_CLIENT),
-    ("fairness", fl.TERM(t=0), {}),
     ("fairness", fl.TERM(), ONE_CLIENT),
-    ("fairness", fl.QFFL(q=0), {}),
-    ("attack", fl.Scaled(factor=1), {}),
-    ("attack", fl.Scaled(malicious=0.01), {}),
-    ("server", fl.ServerMomentum(beta=0), {}),
     ("encode", fl.TopK(fraction=1), {}),
     ("encode", fl.RandomMask(fraction=1), {}),
     ("encode", fl.LowRank(rank=64), {}),
@@ -89,8 +75,6 @@ def test_a_part_without_effect_warns_and_its_fix_helps(path, part, settings):
     ("local.correct", fl.ControlVariate(), ONE_STEP | {"encode": fl.Sign()}),
     ("fairness", fl.Reweigh(), UNMIXED),
     ("fairness", fl.Reweigh(scope="local"), {}),
-    ("fairness", fl.Steer(unique=0, redundant=0), {}),
-    ("server", fl.ServerMomentum(beta=0, lr=2), {}),
 ])
 def test_a_part_with_an_effect_does_not_warn(path, part, settings):
     plain = BASE.changed(**settings)

@@ -8,6 +8,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.contracts.runs import whole
 from fedlab_widgets.core.events import Warned
+from fedlab_widgets.experiments.no_effect import ineffective
 
 # The toy experiment is too short or too uniform for some fields. These values and settings let them show.
 FEW = {"partition": fl.IID(clients=4)}
@@ -81,7 +82,7 @@ def variants(part, name):
 
 @cache
 def outcome(part):
-    """The results and the warnings of a short run, or None if it is refused."""
+    """The results of a short run with its warnings and ineffective settings, or None if it cannot run."""
     case = toy.Case(part)
     few = FEW if part.slot in ("local", "net") and "partition" not in toy.beside(part) else {}
     try:
@@ -90,7 +91,8 @@ def outcome(part):
     except fl.BadInput:
         return None
     results = [event.fixed() for event in events[1:] if not isinstance(event, Warned)]
-    return repr((results, states[-1].model.double().sum().item())), plan.notes
+    refused = ineffective(plan.experiment, plan.world.clients)
+    return repr((results, states[-1].model.double().sum().item())), (*plan.notes, *refused)
 
 
 def is_silent(part, name):

@@ -153,10 +153,10 @@ def test_a_run_finds_its_objects_as_long_as_the_experiment_lives(tmp_path):
     assert torch.equal(fl.open_run(tmp_path / "run").model()[0].bias, expected)
 
 
-def test_an_experiment_with_a_redefined_function_warns():
+def test_an_experiment_with_a_redefined_function_is_refused():
     cell, source = {"__name__": "__main__"}, "def rule(updates, weights): return updates[{}]"
     exec(source.format(0), cell)
     e = experiment("mlp").changed(aggregate=cell["rule"])
     exec(source.format(1), cell)
-    with pytest.warns(UserWarning, match="rule was redefined"):
+    with pytest.raises(fl.BadInput, match="rule was redefined"):
         fl.stream(e)

@@ -59,6 +59,10 @@ class PrivacyProblem(Problem):
     """A reason why a privacy guarantee would not hold. A stored run still opens, with a warning."""
 
 
+class UnusedSetting(Problem):
+    """A value that the other settings leave unused. The rows of a sweep may share it if one of them uses it."""
+
+
 def problems_of(error: BadInput) -> tuple[Problem, ...]:
     """All that an error stands for; its message may name only the first."""
     return error.problems or (Problem.of(error.args[0] if len(error.args) == 1 else str(error)),)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -45,7 +44,8 @@ def _by_fields(built_in: type[Part], users: type[Part], saved: set[str]) -> type
     if not saved <= ours or saved == theirs != ours:
         return users
     if saved <= theirs and (saved != ours or ours == theirs):
-        warnings.warn(f"{built_in.slot} = {built_in.name} in this spec fits both fl.{built_in.__name__} and your class "
-                      f"{users.__name__}, and the built-in part is used. For yours, add "
-                      f'"{CUSTOM_PARTS}": ["{built_in.slot}.{built_in.name}"] to the JSON', stacklevel=2)
+        raise PydanticCustomError("worded", "fits both fl.{ours} and your class {theirs}; add {entry} to the JSON for "
+                                  "yours, or an empty list for the built-in part",
+                                  {"ours": built_in.__name__, "theirs": users.__name__,
+                                   "entry": f'"{CUSTOM_PARTS}": ["{built_in.slot}.{built_in.name}"]'})
     return built_in

@@ -206,13 +206,18 @@ def map_objects(spec: S, change: Callable[[UserObject], UserObject]) -> S:
 def refreshed(spec: S) -> S:
     """A spec whose fingerprints describe its objects as they are now.
 
-    Code that was redefined under the same name gives a warning and is not replaced: comparing versions is legitimate.
+    Raises BadInput for code that was redefined under the same name, since either version may be meant.
     """
     if not isinstance(spec, Spec):
         return spec
     for problem in outdated_code(spec):
-        warnings.warn(f"{problem}; create the experiment again to use the new one", stacklevel=3)
+        raise BadInput(f"{problem}; create the experiment again, or give each version a name of its own")
     return map_objects(spec, lambda part: part.refreshed())
+
+
+def has_changed(spec: Spec) -> bool:
+    """Whether the user's objects in a spec have been edited or redefined since."""
+    return any(outdated_code(spec)) or refreshed(spec) != spec
 
 
 def outdated_code(spec: Spec) -> Iterator[str]:

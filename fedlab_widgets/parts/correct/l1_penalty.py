@@ -11,7 +11,6 @@ from ...core.spec.problem import Problem
 from ...core.text import listed
 from ...core.types import PartState
 from ...core.world import World
-from ..no_effect import switched_off
 from .base import ExtraLoss
 
 if TYPE_CHECKING:
@@ -48,9 +47,6 @@ class L1Penalty(ExtraLoss):
             if not names.columns((pattern,)).width:
                 yield Problem(f"local.correct.layers = {pattern!r} matches no layer",
                               f"the model has {', '.join(names.names)}")
-
-    def remarks(self, plan: Plan) -> Iterator[str]:
-        return switched_off(self, "strength")
 
     def phrase(self) -> str:
         where = "" if self.layers == ("*",) else f" on {listed(self.layers)}"

@@ -1,7 +1,7 @@
 from pydantic import Field
 
 from ...core.spec.part import part
-from ..no_effect import single_step, switched_off
+from ..no_effect import single_step
 from .base import Correct
 
 
@@ -28,7 +28,6 @@ class Proximal(Correct):
         return self.mu, (-self.mu * row).expand_as(start)
 
     def remarks(self, plan):
-        yield from switched_off(self, "mu")
         yield from single_step(self, plan)
 
     def phrase(self):

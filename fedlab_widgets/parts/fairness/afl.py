@@ -9,7 +9,7 @@ from ...core.notes import Note
 from ...core.spec.part import part
 from ...core.types import ClientTable, PartState
 from ...core.world import World
-from ..no_effect import single_client, switched_off
+from ..no_effect import single_client
 from ..shared_scenarios import client_fairness
 from .client_loss import ClientLoss
 from .simplex import onto_simplex
@@ -54,7 +54,6 @@ class AFL(ClientLoss):
         return due, PartState({"factor": factor[:, None]})
 
     def remarks(self, plan: Any) -> Iterator[str]:
-        yield from switched_off(self, "rate")
         yield from single_client(self, plan)
 
     def private_variant(self, unit: str) -> str:

@@ -10,7 +10,7 @@ from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import ClientTable, PartState, ServerReply
-from ..no_effect import single_client, switched_off
+from ..no_effect import single_client
 from . import noisy_counts
 from .base import Fairness, message_kinds
 from .forward_pass import by_group, looks
@@ -108,7 +108,6 @@ class FairWeights(Fairness):
         return (gap - own).abs().where((gap - own).isfinite(), (right - own_right).abs()).nan_to_num(0.0)
 
     def remarks(self, plan):
-        yield from switched_off(self, "beta")
         yield from single_client(self, plan)
 
     def phrase(self):

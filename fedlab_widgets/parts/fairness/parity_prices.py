@@ -14,7 +14,6 @@ from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import PartState, ServerReply
 from ...core.world import World
-from ..no_effect import switched_off
 from ..shared_scenarios import group_fairness
 from . import noisy_counts
 from .base import Fairness, message_kinds
@@ -84,9 +83,6 @@ class ParityPrices(Fairness):
 
     def penalty(self, world: World, outputs: Tensor, y: Tensor, group: Tensor, share: Tensor, told: Tensor) -> Tensor:
         return linear_penalty(outputs, group, share, told)
-
-    def remarks(self, plan: Plan) -> Iterator[str]:
-        return switched_off(self, "bound")
 
     def phrase(self) -> str:
         return (

@@ -12,7 +12,6 @@ from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.stages import Point, Stage, StageOrder
 from ...core.types import PartState
-from ..no_effect import switched_off
 from ..shared_scenarios import client_fairness
 from .client_loss import ClientLoss
 from .releases import privacy_unit
@@ -79,9 +78,6 @@ class QFFL(ClientLoss):
     def damping(self, losses: Tensor) -> Tensor:
         """The coefficient [C] of each client's squared update norm in the estimate of the Lipschitz constant."""
         return self.q / losses.cpu().double().clamp(min=1e-10)
-
-    def remarks(self, plan: Any) -> Iterator[str]:
-        return switched_off(self, "q")
 
     def private_variant(self, unit: str) -> str:
         return Note("under DP-SGD, q-FFL divides the server's step by 1 + q")

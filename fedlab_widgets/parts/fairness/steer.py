@@ -14,7 +14,6 @@ from ...core.text import listed
 from ...core.types import ClientTable, PartState, ServerReply
 from ...core.world import World
 from ...disparity.pid_gradient import steer
-from ..no_effect import switched_off
 from ..shared_scenarios import group_fairness
 from . import noisy_counts
 from .base import Fairness, message_kinds
@@ -123,9 +122,6 @@ class Steer(Fairness):
             off = (mine[..., None] * p).sum(1) / n.clamp(min=1e-12)[:, None] - told[:, z]
             total = total + n * off.square().sum(1)
         return self.hold / 2 * total
-
-    def remarks(self, plan):
-        return switched_off(self, "unique", "redundant", "masked")
 
     def phrase(self):
         knobs = [f"{knob:g} times the {name} disparity" for name, knob in

@@ -6,7 +6,7 @@ from torch import Tensor
 
 from ...core.spec.part import part
 from ...core.types import PartState
-from ..no_effect import single_client, switched_off
+from ..no_effect import single_client
 from ..shared_scenarios import client_fairness
 from .client_loss import ClientLoss
 
@@ -37,7 +37,6 @@ class TERM(ClientLoss):
         return (self.t * losses + shares.log()).softmax(0), mine   # in logarithms: e^(t F) itself may overflow
 
     def remarks(self, plan: Any) -> Iterator[str]:
-        yield from switched_off(self, "t")
         yield from single_client(self, plan)
 
     def phrase(self) -> str:

@@ -12,7 +12,6 @@ from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.types import PartState, ServerReply
 from ...core.world import World
-from ..no_effect import switched_off
 from . import noisy_counts
 from .base import Fairness, message_kinds
 from .group_losses import group_losses, problems_with_groups
@@ -78,9 +77,6 @@ class WorstGroup(Fairness):
 
     def rows(self, world: World, y: Tensor, group: Tensor, told: Tensor) -> Tensor:
         return told.expand(*group.shape[:-1], -1).gather(-1, group)
-
-    def remarks(self, plan: Plan) -> Iterator[str]:
-        return switched_off(self, "step")
 
     def phrase(self) -> str:
         return (f"samples of groups with a higher loss received more weight, with step size {self.step:g} (FedMinMax, "

@@ -84,10 +84,12 @@ class DifferentNets(Net):
             yield Problem(f"{path} = {parts[path]._title} {reason}, but net = DifferentNets aggregates each "
                           "architecture separately", f"change {path}, or give all clients one model", path)
 
+    def _ineffective(self, e: Any, clients: int) -> Iterator[str]:
+        if clients < len(self.nets):
+            yield Problem(f"net.nets lists {len(self.nets)} models, but only the first {clients} have a client",
+                          "add clients", "net.nets", [{".nets": self.nets[:clients]}])
+
     def remarks(self, plan: Plan) -> Iterator[str]:
-        if plan.world.clients < len(self.nets):
-            yield (f"net.nets lists {len(self.nets)} models, but only the first {plan.world.clients} have a client; "
-                   "add clients")
         if plan.architectures and runs_user_code(plan.experiment.local) and plan.experiment.local.holds_setting:
             yield Note(
                 "each architecture has its own server.model and server.state, and the server's hooks run once for "

@@ -25,6 +25,7 @@ class Asynchronous(Schedule):
     from_setting = ("spread", "slow", "slow_factor", "unseen")
     heeds_network = True
     only_with = {"slow_factor": ("slow", True)}
+    _may_be_moot = ("weights", "staleness")   # FedBuff may be combined with a robust aggregator
 
     spread: Spread = 0.8
     slow: Slow = 0.0

@@ -15,6 +15,7 @@ from ...core.spec.problem import Problem
 from ...core.user_code.user_objects import user_defines
 from ...core.world import World
 from .base import Sampler
+from .clients_per_round import too_many
 from .participation import Participation
 from .samplers import AllClients
 
@@ -63,7 +64,8 @@ class BySize(Sampler):
                           "does not allow for", "set aggregate.weights to 'uniform'",
                           "schedule.sampler aggregate.denominator aggregate.weights")
 
-    def remarks(self, plan: Any) -> Iterator[str]:
+    def _ineffective(self, e: Any, clients: int) -> Iterator[str]:
+        yield from too_many(self.m, len(e.participation(clients).eligible))
         if user_defines(self, "draw") and not user_defines(self, "select"):
             yield f"a run does not call {type(self).__name__}.draw, which lacks the clients' sizes; override select"
 

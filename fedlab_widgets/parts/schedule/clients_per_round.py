@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from numbers import Integral
 from typing import Any
 
 from ...core.errors import BadInput
+from ...core.spec.problem import Problem
 
 PER_ROUND = "clients_per_round"
 
@@ -16,4 +18,15 @@ def check_count(count: Any) -> None:
         raise BadInput(
             f"{PER_ROUND} = {count!r:.40} must be a number of clients, as an integer of at least 1; for a share of "
             "the clients use fraction_fit, and for all the sampler fl.AllClients()"
+        )
+
+
+def too_many(count: int, eligible: int) -> Iterator[Problem]:
+    """The problem of a sampler whose field `m` exceeds the number of clients that may participate."""
+    if count > eligible:
+        yield Problem(
+            f"{PER_ROUND} = {count:,} (schedule.sampler.m) exceeds the {eligible:,} clients that may participate",
+            "lower it, or add clients",
+            "schedule.sampler.m",
+            [{".m": eligible}],
         )

@@ -3,7 +3,6 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ...core.types import PartState
-from ..no_effect import switched_off
 from .base import Server
 
 
@@ -39,10 +38,6 @@ class ServerMomentum(Server):
         u = self.beta * memory.shared["u"] + d
         way = d + self.beta * u if self.nesterov else u
         return state.model + self.lr * world.sent.put(way), PartState(shared={"u": u})
-
-    def remarks(self, plan):
-        if self.lr == 1:
-            yield from switched_off(self, "beta")
 
     def phrase(self):
         return (f"applied the result with {'Nesterov ' * self.nesterov}momentum {self.beta:g} (FedAvgM, "

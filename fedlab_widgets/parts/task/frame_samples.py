@@ -65,7 +65,7 @@ def frame_task(
     arguments = Arguments(name, keep_rows, splitting, options, choices.get("favourable"), scale_targets)
     task, _, _, notes = table_task(_table(planned, x), arguments)
     warn_user(name, (note for note in notes if note not in planned.report.notes))
-    if planned.join:
+    if planned.join and by_time is None and choices.get("split_by_id") is not False:  # these ask for known IDs
         is_test = task._test_mask().numpy()[: len(x)]
         planned.join.check_split(planned.rows, is_test, [table for _, table in test_tables])
     if planned.all_rows and (spare := planned.all_rows.unlabelled & ~tested).any():

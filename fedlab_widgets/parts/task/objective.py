@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-import warnings
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, Self
 
@@ -78,8 +77,8 @@ class Options:
             raise BadInput(f"loss = {loss!r:.60} must be a criterion such as nn.MSELoss(), with the parentheses, or a "
                            "function loss(outputs, targets).")
         if isinstance(loss, nn.Module) and any(p.requires_grad for p in loss.parameters()):
-            warnings.warn(f"loss = {_name(loss)} has parameters, which are not trained. Move them into the model.",
-                          stacklevel=4)
+            raise BadInput(f"loss = {_name(loss)} has parameters, which would not be trained. Move them into the "
+                           "model, or freeze them with loss.requires_grad_(False).")
         self.loss, self.metrics, self.output = criteria.as_module(loss), _by_name(metrics), output
         self.named = [named(metric) for metric in self.metrics.values() if isinstance(metric, str)]
         self.higher_is_better, self.class_axis, self.positive = higher_is_better, class_axis, positive
@@ -117,10 +116,10 @@ class Options:
         names, higher = tuple(self.metrics) or default_metrics(kind, target_dims), self.higher_is_better
         if higher is None and callable(first := self.metrics.get(names[0])) and not is_scorer(first):
             known = [way for way in map(direction_of, (names[0], _name(first))) if way is not None]
-            higher = known[0] if known else kind != "regression"
             if not known:
-                warnings.warn(f"Assuming that {'higher' if higher else 'lower'} is better for the primary metric "
-                              f"{names[0]!r}. Set higher_is_better to say which it is.", stacklevel=3)
+                raise BadInput(f"the primary metric {names[0]!r} has no known direction. Pass higher_is_better=True "
+                               "or False.")
+            higher = known[0]
         functions = Functions(self.loss, tuple((k, v) for k, v in self.metrics.items() if v is not k), self.output)
         return {"kind": kind, "metrics": names, "higher_is_better": higher, "target_dims": target_dims,
                 "probabilities": self.probabilities, "class_axis": self.class_axis, "ignore_index": self.ignore_index,

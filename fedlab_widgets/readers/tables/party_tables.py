@@ -50,11 +50,11 @@ class Join(NamedTuple):
         return schema | {"columns": [c | {"party": owner[c["name"]]} for c in schema["columns"]], "join": self.stored}
 
     def check_split(self, rows: pd.DataFrame, tested: np.ndarray, tables: list[Any]) -> None:
-        """Warn if the test rows, or test tables, that the user chose have IDs of training rows."""
+        """Raise BadInput if the test rows, or test tables, that the user chose have IDs of training rows."""
         tests = [rows[self.id][tested], *(each[self.id] for each in tables if self.id in getattr(each, "columns", ()))]
         if (tables or not self.keys.is_unique) and any(id_overlap(rows[self.id][~tested], ids) for ids in tests):
-            warnings.warn(f"some IDs in column {self.id!r} are in both the training and the test data, so the test "
-                          "metrics may be too good for new IDs", stacklevel=5)
+            raise BadInput(f"some IDs in column {self.id!r} are in both the training and the test data. Remove them "
+                           "from one of the sets, or pass split_by_id=False to test on known IDs.")
 
 
 def join_tables(tables: Mapping[str, Table], outcome: Any, on: Any, how: str) -> Table:

@@ -76,10 +76,7 @@ def final_model(run: StoredRun, client: int | str | None, best: bool, thresholds
         raise BadInput(f"plugged_in = True needs net = Offsite, and this run has net = {e.net._title}; leave it out")
     # The full model of an offsite run is evaluated without the emulator's thresholds.
     offsets = _offsets(folder, checkpoint, e, start, client) if thresholds and not plugged_in else None
-    if client is None and not e.local.has_global_model:
-        warnings.warn(f"local = {e.local._title} trains some layers only on the clients. Without client= they have "
-                      "their initial weights", stacklevel=3)
-    elif client is None and (e.distribute.keeps_models or e.personalised):
+    if client is None and (e.distribute.keeps_models or e.personalised):
         warnings.warn(f"this run's {start.metric} is that of each client's personalised model. Without client= you get "
                       f"the {'average of their weights' if e.distribute.keeps_models else 'global model'}, which is "
                       f"reported as shared_{start.metric}", stacklevel=3)

@@ -30,7 +30,7 @@ def experiment_in(round: int, latest: Experiment, events: Iterable[Event]) -> Ex
     later = next((event for event in branchings(events) if event.round >= round), None)
     if later is None:
         return latest
-    earlier = Experiment.from_json(later.before)
+    earlier = Experiment.from_json(later.before, custom_parts=())
     # Equal parts are taken from `latest`, where they hold the user's objects.
     return earlier.model_copy(update={slot: part for slot, part in latest if part == getattr(earlier, slot)})
 

@@ -152,7 +152,7 @@ class RunFolder:
         rows = self._bring_back_rows() if (self.path / DATA).is_file() else None   # held until the task holds them
         try:
             spec = self._read(SPEC)
-            experiment = Experiment.from_json(spec, custom_parts_of(spec, self.path / SOURCES, self.path / EVENTS))
+            experiment = _experiment_in(spec, custom_parts_of(spec, self.path / SOURCES, self.path / EVENTS))
         except BadInput as error:
             raise BadInput(f"{self.path / SPEC}: {error}{self._own_parts()}") from None
         finally:
@@ -462,3 +462,11 @@ def _sources(value) -> dict[str, str]:
     for field in type(value).model_fields:
         found |= _sources(getattr(value, field))
     return found
+
+
+def _experiment_in(spec: bytes, custom_parts: set[str] | None) -> Experiment:
+    """The oldest folders do not list the user's parts. A name that fits a built-in part too then stands for that."""
+    if custom_parts is None:
+        with suppress(BadInput):
+            return Experiment.from_json(spec)
+    return Experiment.from_json(spec, custom_parts or ())

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import json
 import math
-import warnings
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import cached_property
@@ -370,12 +369,11 @@ class StoredRun:
         if self.experiment.evaluate.keeps_best:
             if (self.path / BEST).exists() or self.best_round or not self._reported_row:
                 return BEST
-            warnings.warn(
-                "best = True: the monitored metric was undefined in every evaluation, so the last model is "
-                "used; monitor another metric",
-                stacklevel=3,
+            raise BadInput(
+                "best = True: no round is the best, because the monitored metric was undefined in every evaluation; "
+                "leave it out for the last model, or train with another evaluate.monitor"
             )
-        elif self.status != "finished" or self.best_round != len(self.rows):
+        if self.status != "finished" or self.best_round != len(self.rows):
             raise BadInput(
                 f"best = True: the model of round {self.best_round} was not saved; run with "
                 "evaluate=fl.Evaluation(keep_best=True)"

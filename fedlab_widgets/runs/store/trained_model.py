@@ -52,7 +52,8 @@ def restored(folder: RunFolder, e: Experiment, checkpoint: str = SNAPSHOT) -> tu
 def trained_model(folder: RunFolder, e: Experiment, client: int | None, checkpoint: str,
                   events: Iterable[Event]) -> nn.Module:
     """The global model, or a client's, from the file `checkpoint`; see `Run.model`."""
-    if e.task.at_sites and e.own_models and (client is not None or not e.personalised):
+    is_global = client is None and e.personalised and e.local.has_global_model
+    if e.task.at_sites and e.own_models and not is_global:
         raise BadInput("the personalised models of this run stay at the sites; each has its own in exports/, and as a "
                        "state_dict in models/, inside the folder of fedlab site")
     needs_warming = bool(_warming_parts(e))
@@ -73,7 +74,8 @@ def _warming_parts(e: Experiment) -> list[Any]:
 
 def _has_one_model(e: Experiment) -> bool:
     """Whether the model is whole without choosing a client."""
-    return not e.per_architecture and (_is_pooled(e) or not implements(e.distribute, "kept"))
+    is_shared = e.local.has_global_model and not implements(e.distribute, "kept")
+    return not e.per_architecture and (_is_pooled(e) or is_shared)
 
 
 def _is_pooled(e: Experiment) -> bool:
@@ -99,7 +101,8 @@ def _with_data(plan: Plan, state: RunState, client: int | None) -> nn.Module:
     if client is None and plan.architectures:
         raise BadInput("this run has no global model, but one for each architecture; choose a client, as in client=0")
     local_statistics = plan.local_buffers.width and not e.distribute.keeps_models
-    if client is None and (world.layout.columns(e.distribute.kept(world.layout)).width or local_statistics):
+    local_layers = world.layout.columns(e.distribute.kept(world.layout)).width or not e.local.has_global_model
+    if client is None and (local_layers or local_statistics):
         if len(world.eligible) > 1:
             raise BadInput("every client of this run has local layers, so there is no global model; choose a client, "
                            f"as in client={world.eligible[0]}")

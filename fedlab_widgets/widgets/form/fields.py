@@ -19,6 +19,7 @@ from ...core.language import translate
 from ...core.spec.auto import auto_fields, auto_names, written_default
 from ...core.spec.part import Part, Spec, catalogue
 from ...core.user_code.user_function import UserFunction
+from ...experiments.changes import OPTIMISER
 from ...experiments.labels import capitalised, part_description
 from ...experiments.paths import value_at
 from ...experiments.supplied import hidden_fields
@@ -161,6 +162,8 @@ class Body(Node):
             self._build(cls, keywords)
         for node in self.nodes:
             node.show(node.pick(value))
+        if self.nodes:
+            self.box.children = boxes_of(self.host, self.nodes)
 
     def _build(self, cls, keywords) -> None:
         old, self.cls, self.keywords = self.nodes, cls, keywords
@@ -453,6 +456,12 @@ class Either(Folded):
         if not self.host.quiet:
             value = self.last[change.new] if change.new in self.last else start(self.cls, change.new)
             self.host.submit(f"{self.prefix}.{change.new}", value, self.path)
+
+
+def boxes_of(host, nodes: list[Node]) -> list[w.Box]:
+    """The boxes of the nodes, without those of fields that have no effect now."""
+    hidden = host.hidden
+    return [node.box for node in nodes if node.path.replace(f".{OPTIMISER}", "") not in hidden]
 
 
 def _alternative(host, path, cls, name) -> Field:

@@ -11,6 +11,7 @@ import ipywidgets as w
 from ...core.language import language
 from ...core.text import listed
 from ...experiments.experiment import Experiment
+from ...experiments.no_effect import inactive_fields
 from ..kit import field_texts
 from ..state.settings.derivation import Refusal
 from ..state.settings.settings import Settings
@@ -54,6 +55,11 @@ class FormState:
     @property
     def waiting(self) -> dict[str, Refusal]:
         return self.settings.waiting
+
+    @property
+    def hidden(self) -> set[str]:
+        """The paths of the fields that have no effect now, unless one has a value that must be corrected."""
+        return {problem.paths[0] for problem, is_set in inactive_fields(self.experiment) if not is_set}
 
     @property
     def locked(self) -> bool:

@@ -18,7 +18,7 @@ from ...parts.schedule.lockstep import Synchronous
 from ...parts.schedule.samplers import AllClients, PoissonSampler, RoundRobin, UniformSampler
 from ..kit import field_texts
 from ..state.settings.trial import USUAL
-from .fields import Body, Node, node_of
+from .fields import Body, Node, boxes_of, node_of
 from .form_state import FormState
 
 # What the usual parts are, said without their names; "" goes without saying.
@@ -56,7 +56,6 @@ class Section:
                 for node in self.nodes:
                     node.lock(self.host.locked)
                 self.show()
-                self.inside.children = [node.box for node in self.nodes]
         return self.nodes
 
     def _node(self, path: str) -> Node:
@@ -75,6 +74,8 @@ class Section:
             for node in self.nodes:
                 node.show(e.name if node.path == "method" else value_at(e, node.path))
                 node.mark(waits)
+        # A line of one setting is there because the user has asked to see it.
+        self.inside.children = boxes_of(self.host, self.nodes) or [node.box for node in self.nodes]
         with speaking(self.host.language):
             self.button.description = self.button.tooltip = f"{translate(self.title)}: {self.summary()}"
 

@@ -16,7 +16,7 @@ from ...core.errors import BadInput
 from ...core.events import RoundEnded
 from ...core.language import translate
 from ...core.threads import aside, ending
-from ...core.user_code.user_objects import refreshed
+from ...core.user_code.user_objects import has_changed
 from ...experiments.experiment import Experiment
 from ...runs.comparison.record import Record
 from ...runs.run import Run
@@ -76,7 +76,7 @@ class ClientBaselines:
         missing = [baseline for baseline, outcome in zip(baselines, outcomes, strict=True) if not outcome]
         if not missing:
             return [outcome for outcome in outcomes if outcome]
-        if outdated_names(e) or refreshed(e) != e:
+        if outdated_names(e) or has_changed(e):
             raise BadInput(translate("The model's code or files have changed since this run was trained."))
         if self._training is None:
             self._training = Training(e, missing, sum(_seconds(run, baseline) for baseline in missing))

@@ -23,6 +23,7 @@ from ...engine.carry_over import CannotContinue
 from ...engine.execution.executors import Counted, Executor
 from ...engine.plan import Plan, begin
 from ...experiments.experiment import Experiment
+from ...experiments.no_effect import refuse_ineffective
 from ...runs.branching import Lineage, create
 from ...runs.preparation import ready, reopened
 from ...runs.quick_try import cut
@@ -116,6 +117,7 @@ class Runner:
             except Interrupted:
                 self.phase = Phase.IDLE
                 return None
+            refuse_ineffective(plan)
             folder = RunFolder.create(folder_for(current, out), current, numbered=numbered or out is None)
             self.path = folder.path.resolve()
             return folder, plan, begin(plan), settled

@@ -41,14 +41,10 @@ def test_count_is_limited_to_participating_clients():
     assert problem.paths == ("attack.malicious_count",)
 
 
-@pytest.mark.filterwarnings("error::UserWarning")
-def test_only_a_written_integer_one_warns():
-    with pytest.warns(UserWarning, match="malicious_count=1.*malicious=1.0") as caught:
-        attack = fl.SignFlip(malicious=1)
-    assert [each.filename for each in caught] == [__file__]
-    assert attack == fl.SignFlip(malicious=1.0)
-    with pytest.warns(UserWarning, match="malicious_count"):
-        COUNTED.changed(**{"attack.malicious": 1})
+def test_only_a_written_integer_one_is_refused(refused):
+    refused(lambda: fl.SignFlip(malicious=1), "malicious_count=1", "malicious=1.0")
+    refused(lambda: COUNTED.changed(**{"attack.malicious": 1}), "malicious_count=1")
+    attack = fl.SignFlip(malicious=1.0)
     saved = SETTING.changed(attack=attack).changed(**{"attack.scale": 2}).to_json()
     assert fl.Experiment.from_json(saved.replace('"malicious": 1.0', '"malicious": 1')).attack.malicious == 1
 

@@ -197,9 +197,6 @@ def test_an_attack_without_strength_says_so(line):
     assert "attack.z = 0.00; the poisoned update is then close" in notes(a.ALIE(z=None))   # 2 of 10: the default
     assert "attack.z" not in notes(a.ALIE()) + notes(a.ALIE(z=None, malicious=0.4))
     assert "partition = IID" in notes(a.MinMax())
-    assert "0.04 of 10 clients rounds to zero" in notes(a.SignFlip(malicious=0.04))
-    some = fl.Synchronous(clients=(0, 1, 2))
-    assert "lists clients that never participate (7)" in notes(a.SignFlip(malicious=(1, 7)), schedule=some)
 
 
 # --- the backdoor ---------------------------------------------------------------------------------------------------

@@ -162,16 +162,17 @@ def test_it_equals_a_plain_loop_and_counts_its_bytes(go, method):  # noqa: F811
         w = sum(n * client(w, epochs_of("training", event.round, i), states[i], True) for i, n in sizes.items())
         w = w / sum(sizes.values())
     close = partial(torch.testing.assert_close, rtol=0, atol=1e-10)
-    close(flat(run.model()), w)
     for i in range(len(CLIENTS)):
         close(flat(run.model(client=i)), client(w, epochs_of("personal", 5, i), states[i], False))
     size = 2 * 8 * {"fedbabu": BODY, "lg_fedavg": HEAD}.get(method.name, BODY + HEAD)
     assert kinds(run) == {"up": {"update": size}, "down": {"model": size}}
     if method.name == "lg_fedavg":
         assert not {"shared_accuracy", "gain_mean"} & {*run.history}
-        with pytest.warns(UserWarning, match="initial weights"):
-            run.save_model(run.path / "model.safetensors")
+        for read in (run.model, partial(run.predict, digits()[0]), partial(run.save_model, run.path / "a.safetensors")):
+            with pytest.raises(fl.BadInput, match="client=0"):
+                read()
     else:
+        close(flat(run.model()), w)
         x, y = digits()
         correct = linear(w[BODY:], features(w, x[160:])).argmax(1) == y[160:]
         assert run.history.shared_accuracy.iloc[-1] == pytest.approx(float(correct.double().mean()))

@@ -124,9 +124,10 @@ def test_a_repeated_id_is_in_one_split_only_and_row_numbers_stay_no_features():
     shards = Shards.of(data, torch.zeros(len(data.y), dtype=torch.int64), 1, seed=0)
     parts = [set(x[:, at].tolist()) for x in (*shards.x.tensor_split(shards.train), data.test_x)]
     assert all(parts) and sum(map(len, parts)) == len(set.union(*parts))
-    for choices in ({"test": np.arange(300) >= 200}, {"test": [bank, shop]}, {"split_by_id": False}):
-        with pytest.warns(UserWarning, match="IDs in column 'id'"):
+    for choices in ({"test": np.arange(300) >= 200}, {"test": [bank, shop]}):
+        with pytest.raises(fl.BadInput, match="IDs in column 'id'"):
             join(loans, shop, **choices)
+        assert len(join(loans, shop, split_by_id=False, **choices).load().test_y)
 
 
 @pytest.mark.parametrize("change", [

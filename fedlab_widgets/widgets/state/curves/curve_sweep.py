@@ -17,7 +17,7 @@ from ....core.errors import BadInput
 from ....core.language import translate
 from ....core.spec.part import parts_in
 from ....core.types import Interrupted, Stop
-from ....core.user_code.user_objects import refreshed, runs_user_code
+from ....core.user_code.user_objects import has_changed, runs_user_code
 from ....experiments.experiment import Experiment
 from ....runs.quick_try import cut
 from ....runs.run import Run
@@ -140,7 +140,7 @@ class CurveSweep:
     @property
     def is_outdated(self) -> bool:
         """Whether the user's code has changed since. The curve then keeps its points, but can get no more."""
-        return refreshed(self.settings) != self.settings
+        return has_changed(self.settings)
 
     @property
     def ended(self) -> int:

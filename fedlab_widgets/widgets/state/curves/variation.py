@@ -9,7 +9,7 @@ from ....core.errors import BadInput
 from ....core.events import Event
 from ....core.language import translate
 from ....core.types import Stop
-from ....core.user_code.user_objects import refreshed
+from ....core.user_code.user_objects import has_changed
 from ....experiments.experiment import Experiment
 from ....runs.run import Run
 from ....studies.response.curve import Curve
@@ -165,7 +165,7 @@ class Variation:
 
     def _plan(self, curve: CurveSweep, planner: Planner, stop: Stop) -> None:
         for name, e in () if curve.axis.key else curve.axis.values.items():
-            if refreshed(e) != e:
+            if has_changed(e):
                 raise BadInput(translate("Your code has changed since “{name}” was trained.", name=name))
         others = [each for each in self.sweeps if each is not curve]
         planner(curve, others, stop)

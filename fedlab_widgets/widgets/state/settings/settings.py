@@ -20,6 +20,7 @@ from ....experiments.paths import differences, has_path, value_at
 from ....experiments.supplied import is_supplied, supplied_in
 from .choices import Choice
 from .derivation import Choices, Refusal, have_same_entries
+from .inactive import without_ineffective
 from .main_controls import PART_MENUS, controls, shown_value
 from .trial import USUAL, Changes, tried
 from .user_code import CODE_SLOTS, current_version, listed_version, menu_key, with_current_task
@@ -102,7 +103,10 @@ class Settings(traitlets.HasTraits):
             self._forget_waiting(at, new)
             if any(each.key == "task" for each in new):
                 self.awaited_data = ""
-            self._take(self._with_waiting(replace(result, is_followed=True) if is_followed else result))
+            result = self._with_waiting(replace(result, is_followed=True) if is_followed else result)
+            if not result.made:  # the edits have become part of the start
+                result = replace(result, start=without_ineffective(result.start, new, self.fixed))
+            self._take(result)
             return None
 
     def submit(self, changes: Changes, at: str = "", waits: bool = False, is_followed: bool = False) -> str:
@@ -245,12 +249,13 @@ class Settings(traitlets.HasTraits):
         return adjusted(e, [*self.fixed, *edited])
 
     def _followed(self, choices: Choices) -> tuple[Experiment, Verdict | None]:
+        e = without_ineffective(choices.experiment, choices.made, self.fixed)
         if choices.is_followed:
             from .verdict import lacks_data
 
-            if not lacks_data(choices.experiment):
-                return self.adjusted(choices.experiment, choices)
-        return choices.experiment, None
+            if not lacks_data(e):
+                return self.adjusted(e, choices)
+        return e, None
 
     def _take(self, choices: Choices) -> None:
         e, verdict = self._followed(choices)

@@ -92,7 +92,7 @@ def _examine(e: Experiment, changes: dict[str, Any], warm: bool) -> Verdict:
         if plan is None:
             return Verdict(tuple(problems))
         return Verdict((), tuple(Problem.of(remark, path) for path, part in paths_in(plan.experiment)
-                                 for remark in warnings_of(part, path, plan)))
+                                 for remark in warnings_of(part, plan)))
     except Exception as error:   # noqa: BLE001   a user's part may raise anything
         return Verdict((Problem(str(error) if isinstance(error, BadInput) else f"{type(error).__name__}: {error}"),))
 

@@ -1,0 +1,99 @@
+"""The form hides the fields that have no effect, and no choice in it leads to their refusal."""
+
+import random
+
+import pytest
+
+import fedlab_widgets as fl
+from fedlab_widgets.experiments.no_effect import ineffective
+from fedlab_widgets.widgets.form.form import Form
+from fedlab_widgets.widgets.state.settings.choices import Choice
+from fedlab_widgets.widgets.state.settings.client_roles import client_count
+
+START = fl.Experiment(task=fl.TwoGaussians(rows=400), partition=fl.IID(clients=6))
+TYPED = {
+    "local.lr_decay": 0.5,
+    "local.lr_end": 0.3,
+    "local.lr_every": 2,
+    "local.keep_momentum": True,
+    "aggregate.cap": 7,
+    "server.beta2": 0.9,
+    "schedule.slow_factor": 9.0,
+    "schedule.staleness": 0.7,
+    "evaluate.min_delta": 0.1,
+    "evaluate.adapt_lr": 0.2,
+}
+SWITCHES = {
+    "local": ["sgd", "adam", "private_sgd"],
+    "local.schedule": ["constant", "step", "exponential", "cosine"],
+    "local.momentum": [0.0, 0.9],
+    "aggregate": ["mean", "median"],
+    "aggregate.weights": ["capped", "uniform"],
+    "server": ["adaptive", "server_sgd"],
+    "server.rule": ["adam", "adagrad"],
+    "schedule": ["synchronous", "buffered_async"],
+    "schedule.sampler": ["uniform_sampler", "by_size", "all_clients"],
+    "schedule.slow": [0.0, 0.5],
+    "schedule.unseen": [0.0, 0.3],
+    "evaluate.patience": [None, 3],
+    "attack": ["sign_flip", "label_flip"],
+    "partition.clients": [2, 6, 12],
+}
+
+
+def visible(form):
+    def widgets(box):
+        return {box}.union(*map(widgets, getattr(box, "children", ())))
+
+    fields = form.fields()
+    shown = set().union(*(widgets(section.inside) for section in form.sections.values()))
+    return {field.path: field for field in fields if field.control in shown}
+
+
+def enter(field, value):
+    if hasattr(field, "choose"):
+        field.choose(value)
+    else:
+        field.control.value = field.kind.write(value)
+
+
+def refusals(form):
+    return [problem.paths[0] for problem in ineffective(form.experiment, client_count(form.experiment))]
+
+
+def test_a_field_follows_its_switch_and_its_value_returns():
+    form = Form(START)
+    assert not TYPED.keys() & visible(form).keys()
+    enter(form.field("local.schedule"), "exponential")
+    enter(visible(form)["local.lr_decay"], 0.5)
+    enter(form.field("local.schedule"), "constant")
+    assert "local.lr_decay" not in visible(form) and form.experiment.local.lr_decay == START.local.lr_decay
+    enter(form.field("local.schedule"), "step")
+    assert "local.lr_decay" in visible(form) and form.experiment.local.lr_decay == 0.5
+
+
+def test_a_value_that_was_typed_in_vain_is_shown_and_refused():
+    form = Form(START.changed(local__lr_decay=0.5))
+    assert "local.lr_decay" in visible(form) and refusals(form) == ["local.lr_decay"]
+    form.show(START)
+    enter(form.field("schedule.sampler"), "uniform_sampler")
+    assert form.experiment.schedule.sampler.m == 6
+    enter(form.field("schedule.sampler.m"), 7)
+    assert [problem.paths for problem in form.settings.verdict.problems] == [("schedule.sampler.m",)]
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 6))])
+def test_no_walk_through_the_choices_ends_in_a_refusal(seed):
+    form, rng, steps = Form(START), random.Random(seed), []
+    for _ in range(40):
+        fields = visible(form)
+        for path in sorted(TYPED.keys() & fields.keys()):
+            enter(fields[path], TYPED[path])
+        path = rng.choice([*sorted(SWITCHES.keys() & fields.keys()), "method"])
+        value = rng.choice(SWITCHES.get(path, ["fedavg", "fedprox", "fedadam", "fedbuff", "centralised"]))
+        steps.append((path, value))
+        if path == "method":
+            form.settings.make([Choice(path, value)])
+        else:
+            enter(fields[path], value)
+        assert refusals(form) == [], steps
