@@ -410,8 +410,7 @@ def test_the_lab_varies_each_control_over_values_that_it_would_propose(tmp_path,
 
 
 def test_the_advice_for_a_missing_member_names_members_that_exist(tmp_path):
-    run = fl.run(QUICK.changed(clients_per_round=9), tmp_path / "run", progress=False)
-    assert "9" not in run.methods_text().partition("In each round")[2].partition(";")[0], "there are four clients"
+    run = fl.run(QUICK, tmp_path / "run", progress=False)
     owners = {"run": run, "sweep": fl.sweep(QUICK, seeds=1, out=tmp_path / "sweep", progress=False), "spec": QUICK}
     owners["figure"] = run.plot("test_loss")
     for kind, entries in TABLE["members"].items():

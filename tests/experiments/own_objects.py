@@ -121,7 +121,7 @@ OBJECTS: dict[str, Callable[[str], dict[str, Any]]] = {
     "class weights": lambda device: {
         "task": arrays(device, loss=nn.CrossEntropyLoss(torch.tensor([1.0, 3.0]).to(device)))
     },
-    "metric": lambda device: {"task": arrays(device, metrics={"hit rate": hit_rate})},
+    "metric": lambda device: {"task": arrays(device, metrics={"hit rate": hit_rate}, higher_is_better=True)},
     "ids": lambda device: {"task": arrays(device, split_by_id=torch.arange(len(X), device=device) // 2)},
     "indices": lambda device: {"partition": list(torch.arange(len(X), device=device).chunk(CLIENTS))},
     "frame": lambda device: {"task": frame()},

@@ -157,6 +157,6 @@ def test_a_metric_that_is_never_defined_selects_no_model(tmp_path):
     task = fl.from_arrays(X, SITE % 2, client=SITE, metrics=["mcc"])   # each client has one class
     e = fl.Experiment(task=task, rounds=3, evaluate=fl.Evaluation(monitor="mean_client", patience=1))
     run = fl.run(e, tmp_path / "run", workers=1)
-    with pytest.warns(UserWarning):
-        assert run.selected_round is None and run.predict(best=True).round == 3
-    assert (run.predict(X, best=True) == run.predict(X)).all()
+    assert run.selected_round is None and run.predict().round == 3
+    with pytest.raises(fl.BadInput, match="best = True"):
+        run.predict(X, best=True)

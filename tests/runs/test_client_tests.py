@@ -110,7 +110,7 @@ def test_the_clients_results_average_to_the_global_one(recipe, tmp_path):
     clicks = pd.DataFrame(np.random.default_rng(0).integers(30, size=(400, 2)), columns=["user", "item"])
     setting = fl.Experiment(task=fl.HeartDisease())
     if recipe:
-        setting = fl.recipe(recipe).changed(task=fl.from_interactions(clicks, "user", "item"))
+        setting = fl.recipe(recipe).changed(task=fl.from_interactions(clicks, "user", "item"), clients_per_round=30)
     run = fl.run(setting.changed(rounds=1), out=tmp_path / "run")
     tested = run.clients.query("test_samples > 0")
     mean = np.average(tested[f"test_{run.metric}"], weights=None if recipe else tested.test_samples)

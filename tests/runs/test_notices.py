@@ -18,7 +18,7 @@ SETTING = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.
 @pytest.mark.parametrize(
     "changes, is_about_privacy",
     [
-        ({"attack": fl.SignFlip(malicious=0.04)}, False),
+        ({"attack": fl.SignFlip(scale=1)}, False),
         ({"partition": fl.Drift()}, False),
         ({"privatise": fl.CentralDP(delta=0.2)}, True),
         ({"local": fl.SGD().private(delta=0.2)}, True),
@@ -113,7 +113,7 @@ def test_a_hook_cannot_assign_a_weight_that_would_have_no_effect(tmp_path):
 def test_a_sweeps_text_gives_warnings_and_facts_only_for_the_runs_that_have_them(tmp_path):
     e = SETTING.changed(partition=fl.Dirichlet(), local=fl.SGD().private(delta=0.2))
     found = fl.sweep(
-        e, {"attack": [None, fl.SignFlip(malicious=0.04)]}, seeds=2, out=tmp_path, progress=False, workers=1
+        e, {"attack": [None, fl.SignFlip(scale=1)]}, seeds=2, out=tmp_path, progress=False, workers=1
     )
     paragraph, table, *_ = found.methods_text().split("\n\n")
     of_all, of_attack = (fl.open_run(found.path / found.data.folder.iloc[i]).warnings for i in (0, 2))

@@ -20,8 +20,8 @@ UNTUNED = (101, 102, 103)
 def trained(tmp_path, monkeypatch):
     """The experiments that were trained."""
     monkeypatch.chdir(tmp_path)
-    seen, real = [], module.stream
-    monkeypatch.setattr(module, "stream", lambda e, *how: seen.append(e) or real(e, *how))
+    seen, real = [], module._events
+    monkeypatch.setattr(module, "_events", lambda plan, *how: seen.append(plan.experiment) or real(plan, *how))
     return seen
 
 

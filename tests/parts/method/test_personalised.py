@@ -208,11 +208,11 @@ def test_it_resumes_bit_for_bit_on_an_unusual_model(go, method):  # noqa: F811
     same(whole, resumed, 0)
     for i in range(len(CLIENTS)):
         same(whole.model(client=i), resumed.model(client=i), 0)
-    start, end = unusual()["net"], whole.model()
-    assert torch.equal(end.stem.weight, start.stem.weight)
-    assert torch.equal(end.classifier.weight, start.classifier.weight) == (method.name == "fedbabu")
+    start = unusual()["net"]
+    assert torch.equal(whole.model(client=3).stem.weight, start.stem.weight)
+    assert torch.equal(whole.tensor("model/classifier.weight"), start.classifier.weight) == (method.name == "fedbabu")
     for name in ("body.0.weight", "body.1.running_mean"):
-        assert torch.equal(end.state_dict()[name], start.state_dict()[name]) == (method.name == "lg_fedavg")
+        assert torch.equal(whole.tensor(f"model/{name}"), start.state_dict()[name]) == (method.name == "lg_fedavg")
         assert not torch.equal(whole.model(client=3).state_dict()[name], start.state_dict()[name])
 
 

@@ -144,9 +144,9 @@ def test_liars_by_share_are_those_of_the_run(seed):
 
 
 def test_fewer_clients_drop_those_that_are_gone():
-    w = Wired(DIGITS.changed(**{"schedule.clients": (1, 3, 8, 9), "attack": fl.SignFlip(malicious=(2, 9))}))
+    w = Wired(DIGITS.changed(**{"schedule.clients": (1, 3, 8, 9), "attack": fl.SignFlip(malicious=(3, 9))}))
     w.form.field("partition.clients").control.set_state({"value": 5})
-    assert w.e.schedule.clients == (1, 3) and w.e.attack.malicious == (2,)
+    assert w.e.schedule.clients == (1, 3) and w.e.attack.malicious == (3,)
     w.form.field("partition.clients").control.set_state({"value": 1})
     assert w.e.schedule.clients is None and w.e.attack is None and w.e.partition.clients == 1
     assert not w.form.problem
