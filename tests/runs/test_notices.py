@@ -112,9 +112,7 @@ def test_a_hook_cannot_assign_a_weight_that_would_have_no_effect(tmp_path):
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_sweeps_text_gives_warnings_and_facts_only_for_the_runs_that_have_them(tmp_path):
     e = SETTING.changed(partition=fl.Dirichlet(), local=fl.SGD().private(delta=0.2))
-    found = fl.sweep(
-        e, {"attack": [None, fl.SignFlip(scale=1)]}, seeds=2, out=tmp_path, progress=False, workers=1
-    )
+    found = fl.sweep(e, {"attack": [None, fl.SignFlip(scale=1)]}, seeds=2, out=tmp_path, progress=False, workers=1)
     paragraph, table, *_ = found.methods_text().split("\n\n")
     of_all, of_attack = (fl.open_run(found.path / found.data.folder.iloc[i]).warnings for i in (0, 2))
     (own,) = {*of_attack} - {*of_all}
