@@ -39,10 +39,11 @@ def subclass(parent, **members):
 
 
 def written_defaults_count():
-    assert not warned(setting(local=fl.SGD(lr=0.1))) and not warned(fl.Experiment.from_json(setting().to_json()))
+    for e in (setting(local=fl.SGD(lr=0.1)), fl.Experiment.from_json(setting().to_json())):
+        assert not warned(e) and not e.problems()
     for changes in ({"local": fl.SGD(lr_decay=0.9)}, {"local": fl.Adam(lr_decay=0.5), "method": fl.GCE()},
                     {"evaluate.min_delta": 0.1}, {"evaluate.adapt_lr": 0.1}):
-        assert len(warned(setting(**changes))) == 1, changes
+        assert len(setting(**changes).problems()) == 1, changes
 
 
 def hooks_run(parent):
@@ -81,7 +82,7 @@ def stray_functions_are_reported():
             assert [name in each.text for each in warned(setting(**{slot: subclass(parent, **members)()}))] == [True]
     with pytest.warns(UserWarning, match="after"):
         assert subclass(fl.FedAvg, after=lambda self: None)() == fl.FedAvg()
-    assert warned(setting(schedule=fl.Synchronous(sampler=subclass(fl.BySize, draw=lambda *_: None)(m=2))))
+    assert setting(schedule=fl.Synchronous(sampler=subclass(fl.BySize, draw=lambda *_: None)(m=2))).problems()
     assert not warned(setting(method=subclass(fl.Method, before=lambda self, server: self.choose(server),
                                               choose=lambda self, server: None)()))
 

@@ -84,7 +84,7 @@ def test_a_narrower_call_hides_nothing_of_the_same_experiment(tmp_path, options)
 
 def test_each_warning_is_shown_once(tmp_path):
     with pytest.warns() as caught:
-        found = swept(tmp_path, [fl.FedAvg(), fl.FedProx(mu=0)], seeds=2)
+        found = swept(tmp_path, [fl.FedAvg(), fl.FedProx()], BASE.changed(local__steps=1), seeds=2)
     assert found.data.notes.iloc[-1] >= 1
     [text] = [text for text, rows in found.warnings.items() if rows == ("FedProx",)]
     assert sum(text in str(each.message) for each in caught) == 1 and fl.open_sweep(tmp_path).warnings == found.warnings

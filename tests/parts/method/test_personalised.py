@@ -202,10 +202,10 @@ def unusual():
 
 @pytest.mark.slow
 @some_methods
-def test_it_resumes_bit_for_bit_on_an_unusual_model(go, method):  # noqa: F811
+def test_it_resumes_bit_for_bit_on_an_unusual_model(go, method, same_bits):  # noqa: F811
     whole, half = (go(method, rounds=rounds, schedule=SAMPLED, **unusual()) for rounds in (4, 2))
     resumed = half.resume(rounds=4, progress=False)
-    same(whole, resumed, 0)
+    assert same_bits(whole.path, resumed.path)
     for i in range(len(CLIENTS)):
         same(whole.model(client=i), resumed.model(client=i), 0)
     start = unusual()["net"]
