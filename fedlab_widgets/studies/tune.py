@@ -300,7 +300,8 @@ def _checked_metric(e: Experiment, seconds: float, executor: Executor | None, de
     if isinstance(e, Experiment) and e.task.at_sites:   # `ready` refuses other types
         raise BadInput("every trial would need the sites' approval; tune with task=fl.Sites.simulated(files, schema)")
     plan = ready(e, executor, device)[0]
-    refuse_ineffective(plan, varied=space if isinstance(space, Mapping) else ())
+    keys = space if isinstance(space, Mapping) else ()   # `Space` refuses anything else
+    refuse_ineffective(plan, varied=[our_path(str(key), [e]) for key in keys])
     require_validation(data := plan.world.data)
     return PrimaryMetric.of_task(e.net.own_task or e.task, data)
 
