@@ -162,16 +162,17 @@ def test_it_equals_a_plain_loop_and_counts_its_bytes(go, method):  # noqa: F811
         w = sum(n * client(w, epochs_of("training", event.round, i), states[i], True) for i, n in sizes.items())
         w = w / sum(sizes.values())
     close = partial(torch.testing.assert_close, rtol=0, atol=1e-10)
-    close(flat(run.model()), w)
     for i in range(len(CLIENTS)):
         close(flat(run.model(client=i)), client(w, epochs_of("personal", 5, i), states[i], False))
     size = 2 * 8 * {"fedbabu": BODY, "lg_fedavg": HEAD}.get(method.name, BODY + HEAD)
     assert kinds(run) == {"up": {"update": size}, "down": {"model": size}}
     if method.name == "lg_fedavg":
         assert not {"shared_accuracy", "gain_mean"} & {*run.history}
-        with pytest.warns(UserWarning, match="initial weights"):
-            run.save_model(run.path / "model.safetensors")
+        for read in (run.model, partial(run.predict, digits()[0]), partial(run.save_model, run.path / "a.safetensors")):
+            with pytest.raises(fl.BadInput, match="client=0"):
+                read()
     else:
+        close(flat(run.model()), w)
         x, y = digits()
         correct = linear(w[BODY:], features(w, x[160:])).argmax(1) == y[160:]
         assert run.history.shared_accuracy.iloc[-1] == pytest.approx(float(correct.double().mean()))
@@ -201,17 +202,17 @@ def unusual():
 
 @pytest.mark.slow
 @some_methods
-def test_it_resumes_bit_for_bit_on_an_unusual_model(go, method):  # noqa: F811
+def test_it_resumes_bit_for_bit_on_an_unusual_model(go, method, same_bits):  # noqa: F811
     whole, half = (go(method, rounds=rounds, schedule=SAMPLED, **unusual()) for rounds in (4, 2))
     resumed = half.resume(rounds=4, progress=False)
-    same(whole, resumed, 0)
+    assert same_bits(whole.path, resumed.path)
     for i in range(len(CLIENTS)):
         same(whole.model(client=i), resumed.model(client=i), 0)
-    start, end = unusual()["net"], whole.model()
-    assert torch.equal(end.stem.weight, start.stem.weight)
-    assert torch.equal(end.classifier.weight, start.classifier.weight) == (method.name == "fedbabu")
+    start = unusual()["net"]
+    assert torch.equal(whole.model(client=3).stem.weight, start.stem.weight)
+    assert torch.equal(whole.tensor("model/classifier.weight"), start.classifier.weight) == (method.name == "fedbabu")
     for name in ("body.0.weight", "body.1.running_mean"):
-        assert torch.equal(end.state_dict()[name], start.state_dict()[name]) == (method.name == "lg_fedavg")
+        assert torch.equal(whole.tensor(f"model/{name}"), start.state_dict()[name]) == (method.name == "lg_fedavg")
         assert not torch.equal(whole.model(client=3).state_dict()[name], start.state_dict()[name])
 
 
