@@ -30,6 +30,12 @@ def refuse_ineffective(plan: Plan, varied: Collection[str] = ()) -> None:
 def ineffective(e: Experiment, clients: int | None) -> Iterator[Problem]:
     """Yield the settings that a run with so many clients would not follow. The first path of each is the setting."""
     yield from (problem for problem, is_set in inactive_fields(e) if is_set)
+    for path, part in paths_in(e):
+        if is_custom_class(part):
+            from ..core.user_code.hook_names import uncalled_functions  # other runs do not need it
+
+            hooks = [name for name in dir(type(part)) if callable(getattr(type(part), name, None))]
+            yield from (Problem.of(text, path) for text in uncalled_functions(type(part), hooks))
     if clients and not e.distribute.pools:  # centralised training is a baseline of any clients
         for path, part in paths_in(e):
             yield from (Problem.of(problem, path) for problem in part._ineffective(e, clients))
@@ -93,13 +99,3 @@ def _unused(spec: Spec, path: str, name: str, reason: str, fix: str, *switch: st
     at, default = f"{path}.{name}", type(spec).model_fields[name].default
     text = f"{at} = {getattr(spec, name)!r:.60} has no effect {reason}"
     return UnusedSetting(text, f"{fix}, or leave it at its default of {default!r}", (at, *switch), [{at: default}])
-
-
-def warnings_of(part: Part, plan: Plan) -> Iterator[str]:
-    """Yield the part's own remarks, and a warning for each function of a user's part that no run calls."""
-    yield from part.remarks(plan)
-    if is_custom_class(part):
-        from ..core.user_code.hook_names import uncalled_functions  # other runs do not need it
-
-        cls = type(part)
-        yield from uncalled_functions(cls, [name for name in dir(cls) if callable(getattr(cls, name, None))])

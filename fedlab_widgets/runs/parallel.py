@@ -13,7 +13,7 @@ import warnings
 from collections import deque
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, closing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
@@ -57,6 +57,7 @@ class Job(NamedTuple):
     base: Experiment
     seed: int
     sweep: Path | None = None   # as in `RunFolder.create`
+    is_compared: bool = False   # as in `Plan`
 
     @property
     def experiment(self) -> Experiment:
@@ -247,8 +248,9 @@ def _slices(folder: _Scratch, job: Job, executor: Executor | None, device: str,
         known = folder.events()
         # None is one worker here too, but a later resume may then use more.
         workers = 1 if executor or last_settings(known).get("workers", 1) > 1 else None
-        resumed = reopened(folder, known, executor, device, workers, chunk, True, job.experiment)
-        with closing(record(folder, *resumed, never, known, checkpoints=True)) as recorded:
+        plan, state, executor = reopened(folder, known, executor, device, workers, chunk, True, job.experiment)
+        plan = replace(plan, is_compared=job.is_compared)
+        with closing(record(folder, plan, state, executor, never, known, checkpoints=True)) as recorded:
             for event in recorded:
                 events.append(event)
                 due = isinstance(event, Checkpointed) or time.monotonic() - began > SLICE

@@ -136,6 +136,10 @@ def test_a_client_without_samples_of_the_current_task_keeps_its_model(tmp_path):
 
         def personal(self, model, loader, client):
             [*model.parameters()][-1].data[client.state["class"]] = 100
+            return model
+
+    class NeedsBatch(Remembers):
+        def personal(self, model, loader, client):
             next(iter(loader))
             return model
 
@@ -143,6 +147,8 @@ def test_a_client_without_samples_of_the_current_task_keeps_its_model(tmp_path):
                       partition=fl.ClassIncremental(every=1, of=fl.Natural()))
     held = fl.run(e, tmp_path / "run").predict()
     assert {*held.clients} == {0, 1} and held.probabilities[:, 1] == pytest.approx(held.clients)
+    with pytest.raises(fl.BadInput, match="no samples"):
+        fl.run(e.changed(method=NeedsBatch()), tmp_path / "refused")
 
 
 def test_a_saved_spec_keeps_its_default():

@@ -6,6 +6,7 @@ import warnings
 from unittest import mock
 
 import numpy as np
+import pytest
 import torch
 from torch import nn
 
@@ -78,7 +79,8 @@ def check_changed_model():
     options, own = {"scale": 1}, Chain()
     assert train(lambda: Chain(options=options), lambda result: options.update(scale=2))[1]
     assert train(Chain, lambda result: criterion.weight.fill_(1), criterion)[1]
-    assert len(train(Chain, method=Freezes())[1]) == 1
+    with pytest.raises(fl.BadInput, match="body.weight.requires_grad"):
+        train(Chain, method=Freezes())
 
     def evaluate(result):
         own.load_state_dict(result.model.train().state_dict())

@@ -76,12 +76,13 @@ def stray_functions_are_reported():
     assert HOOKS.keys() <= {*dir(fl.Method)} & {*dir(fl.FedAvg)}
     for name in ("aggregate_fit", "afer", "on_round_end"):
         members = {name: lambda self, server, replies: None}
-        with pytest.warns(UserWarning, match=name):
+        with pytest.raises(fl.BadInput, match=name):
             subclass(fl.FedAvg, **members)
         for slot, parent in (("method", fl.GCE), ("local", fl.SGD), ("aggregate", fl.Median)):
-            assert [name in each.text for each in warned(setting(**{slot: subclass(parent, **members)()}))] == [True]
-    with pytest.warns(UserWarning, match="after"):
-        assert subclass(fl.FedAvg, after=lambda self: None)() == fl.FedAvg()
+            assert [name in each for each in setting(**{slot: subclass(parent, **members)()}).problems()] == [True]
+    for hook in ("after", "aggregate"):
+        with pytest.raises(fl.BadInput, match=hook):
+            subclass(fl.FedAvg, **{hook: lambda self: None})
     assert setting(schedule=fl.Synchronous(sampler=subclass(fl.BySize, draw=lambda *_: None)(m=2))).problems()
     assert not warned(setting(method=subclass(fl.Method, before=lambda self, server: self.choose(server),
                                               choose=lambda self, server: None)()))
@@ -91,15 +92,10 @@ def helpers_do_not_replace_hooks():
     names = {name for base in fl.Method.__mro__ if base.__module__.startswith("fedlab_widgets")
              for name, member in vars(base).items()
              if inspect.isfunction(member) and not name.startswith(("_", "model_"))}
-    for name in sorted(names):
-        with warnings.catch_warnings(record=True, action="always") as caught:
-            try:
-                mine = subclass(fl.Method, **{name: lambda self, *, other: None})
-            except fl.BadInput as error:
-                assert name in str(error)
-                continue
-        assert any(name in str(each.message) for each in caught)
-        warned(fl.Experiment(**dict(setting()) | {"local": mine()}))
+    for name in sorted(names - {"sgd"}):
+        with pytest.raises(fl.BadInput, match=name):
+            subclass(fl.Method, **{name: lambda self, *, other: None})
+    assert not warned(setting(method=subclass(fl.Method, validate=lambda self, model: None)()))
 
 
 def own_loop(optimiser, epochs=1):
@@ -136,12 +132,14 @@ def zero_a_weight(self, server, replies):
 def departures_are_marked():
     for train, expected in [
             (sgd(), ""), (sgd(epochs=1, lr=0.1, momentum=0.0), ""), (own_loop(torch.optim.SGD), ""),
-            (sgd(epochs=5), "epochs"), (sgd(times=2), "epochs"), (own_loop(torch.optim.SGD, 3), "epochs"),
+            (sgd(times=2), "epochs"), (own_loop(torch.optim.SGD, 3), "epochs"),
             (by_hand(1), ""), (by_hand(5), "epochs"),
             (sgd(lr=0.5), "lr"), (own_loop(lambda weights, lr: torch.optim.SGD(weights, 10 * lr)), "lr"),
             (sgd(momentum=0.9), "optimiser"), (own_loop(torch.optim.Adam), "optimiser")]:
         marks = [event.mark for event in warned(setting(method=subclass(fl.Method, train=train)()))]
         assert [expected in mark for mark in marks] == [True] * bool(expected), (expected, marks)
+    with pytest.raises(fl.BadInput, match="local.epochs"):   # which the setting has chosen
+        warned(setting(method=subclass(fl.Method, train=sgd(epochs=5))()))
     on_server = subclass(fl.Method, train=lambda *_: None, after=zero_a_weight)()
     assert len(warned(setting(method=on_server))) == 2
     declared = subclass(fl.Method, train=own_loop(torch.optim.Adam), has_own_steps=True)()

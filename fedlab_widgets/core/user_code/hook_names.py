@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Collection, Iterator
 from difflib import get_close_matches
 from inspect import isfunction, isroutine, signature
 from traceback import walk_stack
 from types import FunctionType
 from typing import Any
+
+from pydantic import BaseModel
 
 from ..errors import BadInput
 from ..imports import PACKAGE
@@ -17,12 +18,9 @@ from .signatures import accepts
 
 METHOD_ARGUMENTS = {"server", "replies", "loader"}
 HELPER_ARGUMENTS = {"model", "client", *METHOD_ARGUMENTS}
-CALLED_IN_EVERY_RUN = {
-    "batch_of", "describe_federation", "figures", "fold", "gives", "init", "lacks", "listening",
-    "meant", "messages", "misfits", "problems_with_data", "remarks", "replay", "replies", "settle", "shows", "stages",
-    "travels", "trial_problems", "views", "withheld_tensors"}
-FLOWER_HOOKS = {"configure_fit": "before", "configure_train": "before", "fit": "train", "aggregate_fit": "after",
-                "aggregate_train": "after"}
+AGGREGATE_FORMS = "def aggregate(self, updates, weights) or def aggregate(self, server, replies)"
+FLOWER_HOOKS = {"configure_fit": "before", "configure_train": "before", "fit": "train", "aggregate_fit": "aggregate",
+                "aggregate_train": "aggregate"}
 
 
 def is_being_unpickled() -> bool:
@@ -31,16 +29,25 @@ def is_being_unpickled() -> bool:
 
 
 def fits_aggregate_hook(function: Any) -> bool:
-    """Whether a value is a function that requires `updates` and `weights`, by these names, and nothing else."""
+    """Whether a value is a function with the arguments of either form of the hook `aggregate`."""
+    return _requires(function, "updates", "weights") or takes_server(function)
+
+
+def takes_server(function: Any) -> bool:
+    return _requires(function, "server", "replies")
+
+
+def _requires(function: Any, *names: str) -> bool:
+    """Whether a value is a function that requires arguments of these names, and nothing else."""
     if not isroutine(function):
         return False
     arguments = [each for each in signature(function).parameters.values() if each.name != "self"]
-    names = [each.name for each in arguments]
-    return names[:2] == ["updates", "weights"] and all(each.default is not each.empty for each in arguments[2:])
+    first, others = arguments[:len(names)], arguments[len(names):]
+    return tuple(each.name for each in first) == names and all(each.default is not each.empty for each in others)
 
 
 def uncalled_functions(cls: type, hooks: Collection[str]) -> Iterator[str]:
-    """Yield a warning for each function that resembles a hook, and that the class does not call itself."""
+    """Yield a problem for each function that resembles a hook, and that the class does not call itself."""
     own = _user_functions(cls)
     is_method = hasattr(cls, "summed")
     hooks = [*hooks, "aggregate"] if is_method else hooks
@@ -54,7 +61,7 @@ def uncalled_functions(cls: type, hooks: Collection[str]) -> Iterator[str]:
         if name == "aggregate" and is_method:
             if fits_aggregate_hook(function):
                 continue
-            fix = "write def aggregate(self, updates, weights), or use the hook after(self, server, replies)"
+            fix = f"write {AGGREGATE_FORMS}"
         elif name in FLOWER_HOOKS:
             fix = f"the corresponding hook of an fl.Method is {FLOWER_HOOKS[name]}"
         elif near := get_close_matches(name, [hook for hook in hooks if hook not in own], 1, cutoff=0.75):
@@ -63,26 +70,28 @@ def uncalled_functions(cls: type, hooks: Collection[str]) -> Iterator[str]:
             fix = "the hooks of an fl.Method are before, train, aggregate, after, personal, transmitted and summed"
         else:
             continue   # it may be meant for callers outside the class
-        yield f"{cls.__name__}.{name} is not a hook, so a run does not call it; {fix}"
+        yield f"{cls.__name__}.{name} is not a hook, so a run does not call it (name a helper _{name}); {fix}"
 
 
 def check_helper_names(cls: type) -> None:
-    """Warn of a method's helpers that hide a member of a built-in class. Raises BadInput if no run could finish."""
+    """Raises BadInput if a method's helper hides a member of a built-in class."""
     for name, function in _user_functions(cls).items():
-        if name.startswith("__") or not (base := _inherited_from(cls, name)):
+        base = _inherited_from(cls, name)
+        is_unused = base is BaseModel and not name.startswith("model_")   # deprecated, such as `validate` and `copy`
+        if base is None or is_unused or name.startswith("__") or name == "sgd":   # only hooks call `sgd`
             continue
-        text = f"{cls.__name__}.{name} hides a member that a run uses for something else; rename it, as in my_{name}"
-        if not isfunction(hidden := vars(base)[name]):
-            warnings.warn(text, stacklevel=4)
-            continue
-        theirs = signature(hidden).parameters
-        fits = accepts(function, sum(each.default is each.empty and each.kind <= each.POSITIONAL_OR_KEYWORD
-                                     for each in theirs.values()))
-        if not fits and name in CALLED_IN_EVERY_RUN:
-            raise BadInput(text)
-        takes_other_values = signature(function).parameters.keys() & HELPER_ARGUMENTS - theirs.keys()
-        if not fits or takes_other_values and name in CALLED_IN_EVERY_RUN:
-            warnings.warn(text, stacklevel=4)
+        if not _overrides(function, vars(base)[name]):
+            raise BadInput(f"{cls.__name__}.{name} hides a member that a run uses for something else; rename it, as in "
+                           f"my_{name}")
+
+
+def _overrides(function: FunctionType, hidden: Any) -> bool:
+    """Whether a function takes the arguments of the member that it hides, and not those of a method's helper."""
+    if not isfunction(hidden):
+        return False
+    theirs = signature(hidden).parameters
+    required = sum(each.default is each.empty and each.kind <= each.POSITIONAL_OR_KEYWORD for each in theirs.values())
+    return accepts(function, required) and not signature(function).parameters.keys() & HELPER_ARGUMENTS - theirs.keys()
 
 
 def _is_built_in(value: type | FunctionType) -> bool:

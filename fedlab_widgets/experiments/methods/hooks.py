@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from torch import Tensor, nn
 
+from ...core.errors import BadInput
 from ...core.spec.part import Spec
 
 if TYPE_CHECKING:
@@ -64,9 +64,7 @@ class Hooks(Spec):
             return super().__getattr__(name)
 
         def __setattr__(self, name, value):
-            if RUNNING not in vars(self):
-                super().__setattr__(name, value)
-                return
-            warnings.warn(f"{type(self).__name__} sets self.{name}, which lasts only until the hook returns; keep "
-                          "values in server.state or client.state", stacklevel=2)
-            vars(self)[name] = value
+            if RUNNING in vars(self):
+                raise BadInput(f"{type(self).__name__} sets self.{name}, which would last only until the hook returns; "
+                               "keep values in server.state or client.state")
+            super().__setattr__(name, value)

@@ -6,7 +6,6 @@ slot `local` beside the parent's parts, and calls the user's hooks.
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Iterator
 from copy import copy
 from inspect import isfunction
@@ -16,7 +15,13 @@ from torch import Tensor
 
 from ...core.errors import BadInput
 from ...core.spec.problem import Problem
-from ...core.user_code.hook_names import fits_aggregate_hook, is_being_unpickled, uncalled_functions
+from ...core.user_code.hook_names import (
+    AGGREGATE_FORMS,
+    fits_aggregate_hook,
+    is_being_unpickled,
+    takes_server,
+    uncalled_functions,
+)
 from ...core.user_code.signatures import accepts
 from ...parts.method.aggregate_hook import with_aggregator
 from ...parts.method.base import HOOKS, Method
@@ -51,46 +56,42 @@ class CallsHooks:
     def remarks(self, plan: Plan) -> Iterator[str]:
         found = separate(plan.experiment)[0]
         for slot, part in self.method_parts.items():
-            if not is_mean(part) and any(each not in _listed(found.get(slot)) for each in _listed(part)):
+            is_aggregator = is_mean(part) or getattr(part, "is_hook", False)   # whose weights are free to choose
+            if not is_aggregator and any(each not in _listed(found.get(slot)) for each in _listed(part)):
                 yield Problem(f"the hooks of {self.written_as!r} run without its {label_of(part)}, or with other "
                               "arguments", 'give it as method, and change its arguments by paths such as "method.mu"')
 
 
 def hooks_class(owner: type[Algorithm]) -> Any:
-    """The `fl.Method` that calls the hooks of a user's class; None if it has none. Warns of any that cannot run."""
+    """The `fl.Method` that calls the hooks of a user's class; None if it has none. Raises BadInput if one cannot."""
     if is_being_unpickled():
         return None
-    notes, members = [*uncalled_functions(owner, HOOKS)], dict[str, Any]()
+    for problem in uncalled_functions(owner, HOOKS):
+        raise BadInput(problem)
+    members: dict[str, Any] = {}
     for hook, arguments in HOOKS.items():
         if hook in owner.model_fields or not callable(function := getattr(owner, hook)):
             continue
         if not accepts(function, 2 + arguments.count(",")):
-            notes.append(f"a run does not call {owner.__name__}.{hook}, which has other arguments than that hook; "
-                         f"write def {hook}(self, {arguments})")
-        elif function is not getattr(Hooks, hook):
+            raise BadInput(f"{owner.__name__}.{hook} has other arguments than it is called with; write "
+                           f"def {hook}(self, {arguments})")
+        if function is not getattr(Hooks, hook):
             members[hook] = _calling(hook)
     _adopt_aggregate(owner)
     if hasattr(owner, AGGREGATE):
-        members["aggregate"] = _aggregate
-    try:
-        made = _method_class(owner, members) if members else None
-    except BadInput as error:
-        made, notes = None, [*notes, f"a run does not call the hooks of {owner.__name__}: {error}"]
-    for note in notes:
-        warnings.warn(note, stacklevel=4)
-    return made
+        members["aggregate"] = _aggregate_replies if takes_server(getattr(owner, AGGREGATE)) else _aggregate
+    return _method_class(owner, members) if members else None
 
 
 def _adopt_aggregate(owner: Any) -> None:
-    """Make a hook of `def aggregate(self, updates, weights)`, which pydantic takes for the default of that field."""
+    """Make a hook of `def aggregate(self, ...)`, which pydantic takes for the default of that field."""
     field = copy(owner.model_fields["aggregate"])
     function = field.default
     if not isfunction(function) or accepts(function, 2):   # without `self`, it is a valid aggregator
         return
     if not fits_aggregate_hook(function):
-        warnings.warn(f"{owner.__name__}.aggregate has other arguments than that hook; write def aggregate(self, "
-                      "updates, weights), or rename it", stacklevel=5)
-        return
+        raise BadInput(f"{owner.__name__}.aggregate has other arguments than that hook; write {AGGREGATE_FORMS}, or "
+                       "rename it")
     setattr(owner, AGGREGATE, function)
     owner.brings = with_aggregator(owner.brings)
     field.default = None
@@ -100,6 +101,10 @@ def _adopt_aggregate(owner: Any) -> None:
 
 def _aggregate(self: Any, updates: Tensor, weights: Tensor) -> Any:
     return _calling(AGGREGATE)(self, updates, weights)
+
+
+def _aggregate_replies(self: Any, server: Any, replies: Any) -> Any:
+    return _calling(AGGREGATE)(self, server, replies)
 
 
 def _method_class(owner: type[Algorithm], hooks: dict[str, Any]) -> type:

@@ -12,12 +12,12 @@ from torch import Tensor
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.stages import Point, Stage, StageOrder
+from ...core.user_code.hook_names import takes_server
 from .aggregation_function import apply_rule
 from .base import Aggregate
 
 if TYPE_CHECKING:
     from ...core.round_state import RoundContext
-    from ...engine.plan import Plan
     from ...experiments.experiment import Experiment
 
 
@@ -31,12 +31,13 @@ class _Call(NamedTuple):
 
 @part
 class MethodAggregation(Aggregate):
-    """Combine the updates with the hook `aggregate(self, updates, weights)` of your method.
+    """Combine the updates with the hook `aggregate` of your method.
 
-    A method with that hook brings this part when it is given as `method`. The hook maps updates [C, D] and weights [C],
-    which sum to 1, to one update [D]. Without a hook the result is the weighted mean, and the run warns.
+    A method with that hook brings this part when it is given as `method`. `aggregate(self, updates, weights)` maps
+    updates [C, D] and weights [C], which sum to 1, to one update [D]. `aggregate(self, server, replies)` changes
+    `server.model`, which starts as the weighted mean.
 
-    Raises BadInput unless the hook returns a finite update [D]. Source: the user.
+    Raises BadInput without the hook, or if its first form does not return a finite update [D]. Source: the user.
     """
 
     label = "The method's own rule"
@@ -58,7 +59,7 @@ class MethodAggregation(Aggregate):
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
         # The method is looked up in the round. A copy in a field would miss edits of its settings.
-        if _has_hook(e):
+        if _has_hook(e) and not takes_server(e.local.aggregate):  # the method calls that form itself, after the mean
             yield Stage(Point.SUM, _with_hook, StageOrder.LAST)
 
     def finish(self, total: Any, weights: Tensor, expected: float) -> Tensor:
@@ -72,8 +73,8 @@ class MethodAggregation(Aggregate):
                 "give it a function rule(updates, weights) instead",
             )
 
-    def remarks(self, plan: Plan) -> Iterator[Problem]:
-        if not _has_hook(plan.experiment):
+    def _ineffective(self, e: Experiment, clients: int) -> Iterator[Problem]:
+        if not _has_hook(e):
             yield Problem(
                 f"aggregate = {self._title} has no effect, because the method has no hook `aggregate`",
                 "set aggregate to 'mean'",

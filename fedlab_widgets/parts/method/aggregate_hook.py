@@ -5,11 +5,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from inspect import unwrap
 from types import CodeType
 from typing import TYPE_CHECKING, Any
 
 from ...core.spec.part import Part
+from ...core.spec.problem import Problem
 from ...core.user_code.fingerprint import _names
 from ...core.user_code.hook_names import _user_functions, fits_aggregate_hook
 from ...core.user_code.state_sample import Sampler
@@ -45,17 +47,15 @@ def parts_of(cls: type, declared: dict[str, Any]) -> dict[str, Any]:
     return declared
 
 
-def why_not_called(method: Method, e: Experiment) -> str:
-    """A warning if the method has a function that looks like the hook, but another aggregator runs; else ""."""
-    cls = type(method)
+def why_not_called(method: Method, e: Experiment) -> Iterator[Problem]:
+    """Yield a problem if the method has a function that looks like the hook, but another aggregator runs."""
+    cls, name = type(method), type(method).__name__
     if getattr(e.aggregate, "is_hook", False) or not fits_aggregate_hook(getattr(cls, HOOK, None)):
-        return ""
+        return
+    text = f"{name}.aggregate would not be called as a hook, because"
     if is_helper(cls):  # the use may also be of something else with that name
-        return (
-            f"{cls.__name__} uses `aggregate` itself, so a run does not call it as a hook; rename it if it is a "
-            "helper, and otherwise pass aggregate=fl.MethodAggregation()"
-        )
-    return (
-        f"{cls.__name__}.aggregate is not called, because aggregate = {e.aggregate._title}; pass "
-        f"method={cls.__name__}() without another aggregator"
-    )
+        fix = "rename it if it is a helper, and otherwise pass aggregate=fl.MethodAggregation()"
+        yield Problem(f"{text} the class uses `aggregate` itself", fix, "aggregate")
+    else:
+        fix = f"pass method={name}() without another aggregator"
+        yield Problem(f"{text} aggregate = {e.aggregate._title}", fix, "aggregate")

@@ -80,7 +80,8 @@ class HookCall:
         optimiser, unit = context.optimiser, "steps" if context.optimiser.steps else "epochs"
         if not self.method.holds_setting:   # it has no optimiser, as k-means has none
             return set(), set()
-        if OPTIMISER not in self.used and not optimiser.takes_plain_steps:
+        groups, is_own = steps.groups, OPTIMISER not in self.used
+        if is_own and not optimiser.takes_plain_steps and (not groups or _exceeds_torch(optimiser, context)):
             return {"correct" if optimiser.corrections else OPTIMISER}, set()
         unused, replaced = {"lr", unit} - self.used, set[str]()
         if self.method.has_own_steps:   # a sweep marks its row anyway, so only values that were set in vain count
@@ -88,12 +89,13 @@ class HookCall:
             given = {name for name in unused - auto_names(optimiser)
                      if getattr(optimiser, name) != fields[name].default}
             return given | (unused & {"lr"} if context.lr != optimiser.lr else set()), replaced
-        if groups := steps.groups:
+        if groups:
             rule = groups_of(optimiser._torch([context.start.detach()], lr=context.lr))[0].rule
             if any(group.rule != rule for group in groups):
-                return set(), {OPTIMISER}
-            unused.discard("lr")
-            if all(group.lr != context.lr for group in groups):
+                return ({OPTIMISER}, set()) if is_own else (set(), {OPTIMISER})
+            if any(group.lr == context.lr for group in groups):
+                unused.discard("lr")
+            else:
                 replaced.add("lr")
         expected = int(optimiser._steps_taken(context.world, context.cohort, context.cohort.sizes))
         counts_epochs = optimiser.steps and "epochs" in self.used   # which the setting lacks
@@ -104,3 +106,8 @@ class HookCall:
         elif 0 < steps.count == expected or passes == optimiser.epochs:
             unused.discard(unit)
         return unused, replaced
+
+
+def _exceeds_torch(optimiser: Any, context: ClientRound) -> bool:
+    """Whether a setting does more than a new torch optimiser with its arguments would."""
+    return bool(optimiser.corrections or optimiser.clip or optimiser.init(context.world).own)

@@ -17,7 +17,7 @@ from torch import Tensor, nn
 from ...core.data.client_data import load_batch
 from ...core.data.model_io import call, map_tensors
 from ...core.errors import BadInput
-from ...core.events import RoundEnded, Warned
+from ...core.events import RoundEnded
 from ...core.net_kinds import net_of
 from ...core.plain_path import objective, scores
 from ...core.round_state import Round, Write
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 
 class MethodServer:
-    """The first argument of `Method.before` and `Method.after`.
+    """The first argument of a `Method`'s hooks `before`, `aggregate` and `after`.
 
     Attributes:
         round: The current round, from 1.
@@ -46,7 +46,7 @@ class MethodServer:
         population: The number of clients that can take part in the run.
         device: The device of the models.
         state: A dict that is kept between rounds and saved in checkpoints. It may hold what `client.state` may.
-        sums: In `after`, the sums over clients of the values that `Method.summed` declares.
+        sums: In `aggregate` and `after`, the sums over clients of the values that `Method.summed` declares.
         all_replies: In `after`, the replies of all architectures. With `net=[a, b]` the hooks run once for each
             architecture, and everything else, including `replies` and their weights, concerns that one.
     """
@@ -63,17 +63,21 @@ class MethodServer:
         self._sampled = [i for i in round.cohort.ids.tolist() if has_batches(method, world, i)]
         self._chosen, self._calls = [*self._sampled], count()
         self._outbox: dict[int | None, dict[str, Packet]] = {}
+        writes = [*(write for chunk in round.results for write in chunk.writes), *round.writes]
         self._states = {i: write.rows[at] if isinstance(write.rows, Tensor) else write.rows   # a table, if it is large
-                        for write in round.writes if (write.place, write.name) == ("local", "state")
+                        for write in writes if (write.place, write.name) == ("local", "state")
                         for at, i in enumerate(write.ids.tolist())}
         self._call = HookCall(method, self.round, self.rounds)
-        self._call.used = round.scratch.setdefault(("local", ""), {}).setdefault("used", set())   # in both hooks
+        self._call.used = round.scratch.setdefault(("local", ""), {}).setdefault("used", set())   # in all hooks
         self._asked, self._connected = set[int](), dict[int, Client]()
         self._downloads: list[tuple[Tensor, set[int]]] = []   # each version of the model, and who has received it
 
     @cached_property
     def model(self) -> Any:   # editors should accept the attributes of the user's module
-        """The global model, in eval mode; in `after`, the aggregated one. Change it in place, or assign another."""
+        """The global model, in eval mode. Change it in place, or assign another.
+
+        In `aggregate` it starts as the clients' weighted mean, and in `after` it is the round's result.
+        """
         return self._world.module(self._weights, share_frozen=False)
 
     @cached_property
@@ -341,19 +345,23 @@ class MethodServer:
         self._downloads[-1][1].update(ids)
         return weights
 
-    def _warn_of_lost_settings(self) -> None:
-        hook, model = "before" if self._before else "after", vars(self).get("model")
-        if not (isinstance(model, nn.Module) and user_defines(self._method, hook)):
+    def _run(self, hook: str, fix: str, *arguments: Any) -> None:
+        """Call a hook. Raises BadInput if something that it has done would be lost."""
+        method, world, title = self._method, self._world, f"{type(self._method).__name__}.{hook}"
+        with world.seeded(hook, self.round, 0), torch.enable_grad(), using_task(world), self._call:
+            returned = getattr(method, hook)(self, *arguments)
+        if returned is not None:
+            raise BadInput(f"{title} returned a {type(returned).__name__}, which would be ignored; {fix}")
+        if not (isinstance(vars(self).get("model"), nn.Module) and user_defines(method, hook)):
             return
-        if name := changed_setting(settings_of(self._world.net), model):
-            text = (f"{type(self._method).__name__}.{hook} changed {name} of server.model, but only its weights "
-                    "outlast the hook. For clients, make the change in `train`; otherwise undo it before returning")
-            self._round.warnings.append(Warned(self.round, text, mark="changes settings of server.model that are lost"))
+        if name := changed_setting(settings_of(world.net), self.model):
+            self._current()   # names the parameter, if the architecture has changed
+            raise BadInput(f"{title} changed {name} of server.model, but only its weights outlast the hook. For "
+                           "clients, make the change in `train`; otherwise undo it before returning")
 
     def _finish(self) -> tuple[Tensor, Cohort]:
         """Store what the hook has changed. Returns the weights, and the cohort with its messages."""
         round, world, cohort = self._round, self._world, self._round.cohort
-        self._warn_of_lost_settings()
         training: list[int] = []
         if self._before:
             if self._chosen != self._sampled:

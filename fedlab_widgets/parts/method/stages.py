@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -12,7 +12,7 @@ from torch import Tensor
 
 from ...core.errors import BadInput
 from ...core.round_state import RoundContext
-from ...core.spec.auto import written_alike
+from ...core.spec.auto import auto_names, written_alike
 from ...core.stages import ModelState, Point, Stage, StageOrder
 from ...core.text import listed
 from ...core.types import Cohort
@@ -20,68 +20,77 @@ from ...core.user_code.user_objects import implements, user_defines
 from ..encode.update import Uncompressed
 from ..local.client import has_batches
 from ..local.sgd import SGD
-from .aggregate_hook import is_helper, why_not_called
+from .discard_check import DiscardCheck
 from .hook_call import OPTIMISER
 from .replies import KINDS, ClientReply, HiddenReplies, Outcome, record
 from .server import MethodServer
-from .task_loss import using_task
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
     from .base import Method
+
+ROUND_HOOKS = ("before", "train", "aggregate", "after")
 
 
 def stages_of(method: Method, e: Experiment) -> Iterator[Stage]:
     central = e.privatise is not None and e.privatise.central
     if method._has("before"):
         yield Stage(Point.COHORT, partial(_before, method), dp_safe=True)   # `MethodServer` refuses what is not
-    if method._has("after") and not (central or e.encode.sums):
+    aggregates = method._has("aggregate") and getattr(e.aggregate, "is_hook", False)
+    if (aggregates or method._has("after")) and not (central or e.encode.sums):
         yield Stage(Point.CONTRIBUTION, keep_updates, StageOrder.OBSERVE)
     if method.needs_plain or method._has("before"):
         yield Stage(Point.SUM, _count_messages, dp_safe=True)
         yield Stage(Point.AGGREGATE, _count_messages)   # a round has no sum if no tensor is transmitted
-    if any(map(method._has, ("before", "train", "after"))):
+    if any(map(method._has, ROUND_HOOKS)):
         yield Stage(Point.END, _report_messages)
         yield Stage(Point.END, partial(_report_ignored, method))
+    if aggregates:
+        yield Stage(Point.AGGREGATE, partial(_aggregate, method), StageOrder.FIRST)
+        yield from _on_new_model(_restore_outside_update)
     if method._has("after"):
+        after = partial(_with_replies, method, "after")
         yield Stage(Point.STEP, _keep_blocks, StageOrder.FIRST)
-        yield Stage(Point.MODEL, partial(_after_step, method), StageOrder.LAST)
-        yield Stage(Point.BUFFERS, partial(_after, method), StageOrder.LAST)
-    if reason := why_not_called(method, e):
-        yield Stage(Point.END, partial(_report_aggregate, reason, is_helper(type(method))))
+        yield from _on_new_model(DiscardCheck(after) if user_defines(method, "after") else after)
 
 
-def _report_aggregate(reason: str, as_helper: bool, _: None, ctx: RoundContext) -> None:
-    if not as_helper:
-        ctx.warn(reason, "does not use its aggregate hook")
-    elif ctx.round == 1:   # the method runs as it is written, so its row in a comparison is not marked
-        ctx.warn(reason)
+def _on_new_model(function: Callable[[Tensor, RoundContext], Tensor]) -> Iterator[Stage]:
+    """Run a function on the round's new weights. With buffers, they are complete only once those are averaged."""
+    def without_buffers(value: ModelState, ctx: RoundContext) -> ModelState:
+        return value if ctx.world.layout.buffers else value._replace(weights=function(value.weights, ctx))
+
+    yield Stage(Point.MODEL, without_buffers, StageOrder.LAST)
+    yield Stage(Point.BUFFERS, function, StageOrder.LAST)
 
 
 def _before(method: Method, cohort: Cohort, ctx: RoundContext) -> Cohort:
     round, privatise = ctx._round, ctx.plan.experiment.privatise
     server = MethodServer(method, round, round.state.model)
     if server._sampled or privatise is not None and privatise.central:   # which must not reveal an empty round
-        with ctx.world.seeded("before", ctx.round, 0), torch.enable_grad(), using_task(ctx.world), server._call:
-            _in_place(method, "before", method.before(server), "assign server.clients, or call server.send")
+        server._run("before", "assign server.clients, or call server.send")
     weights, cohort = server._finish()
     round.state = replace(round.state, model=weights)
     return cohort
 
 
-def _in_place(method: Method, hook: str, returned: Any, fix: str) -> None:
-    if returned is not None:
-        raise BadInput(f"{type(method).__name__}.{hook} returned a {type(returned).__name__}, which would be "
-                       f"ignored; {fix}")
+def _aggregate(method: Method, blocks: dict[str, Tensor], ctx: RoundContext) -> dict[str, Tensor]:
+    """The hook starts from the weighted mean. The model that it leaves, minus the previous one, is the update."""
+    sent, previous = ctx.world.sent, ctx.run_state.model
+    _keep_blocks(blocks, ctx)
+    weights = _with_replies(method, "aggregate", previous + sent.put(blocks["update"]), ctx)
+    local = ctx.world.layout.columns(ctx.plan.experiment.distribute.kept(ctx.world.layout))
+    weights = local.put(local.take(previous), into=weights)   # no aggregator combines the layers that clients keep
+    ctx.scratch["outside update"] = sent.put(sent.take(previous), into=weights)
+    return blocks | {"update": sent.take(weights - previous)}
 
 
-def _after_step(method: Method, value: ModelState, ctx: RoundContext) -> ModelState:
-    if ctx.world.layout.buffers:   # the model is complete only once they are averaged
-        return value
-    return value._replace(weights=_after(method, value.weights, ctx))
+def _restore_outside_update(weights: Tensor, ctx: RoundContext) -> Tensor:
+    """Keep what `aggregate` has written to buffers, and to tensors that are not transmitted."""
+    written = ctx.scratch["outside update"]
+    return torch.where(written != ctx.run_state.model, written, weights)
 
 
-def _after(method: Method, weights: Tensor, ctx: RoundContext) -> Tensor:
+def _with_replies(method: Method, hook: str, weights: Tensor, ctx: RoundContext) -> Tensor:
     e, round, world = ctx.plan.experiment, ctx._round, ctx.world
     central = e.privatise is not None and e.privatise.central
     count = e.aggregate.stands_for(len(ctx.cohort), ctx.plan.expected)
@@ -93,8 +102,7 @@ def _after(method: Method, weights: Tensor, ctx: RoundContext) -> Tensor:
         each = (reply for peer in peers for reply in _replies(method, RoundContext(peer, ctx._stage, slice(None))))
         server.all_replies = sorted(each, key=lambda reply: reply.id)
     if central or replies:
-        with world.seeded("after", ctx.round, 0), torch.enable_grad(), using_task(world), server._call:
-            _in_place(method, "after", method.after(server, replies), "assign server.model, or call server.log")
+        server._run(hook, "change server.model, or call server.log", replies)
     return server._finish()[0]
 
 
@@ -141,19 +149,37 @@ def _report_messages(_: None, ctx: RoundContext) -> None:
 
 
 def _report_ignored(method: Method, _: None, ctx: RoundContext) -> None:
-    """Warn of settings that clients trained without. A round without training counts only if it is the last."""
+    """Refuse a chosen setting that all clients trained without in the first round, and warn of other departures.
+
+    A setting that several methods share is not refused. A round without training counts only if it is the last.
+    """
     outcomes: list[Outcome] = ctx._round.outputs
     found = [outcome.ignored for outcome in outcomes if outcome.trained]
+    may_refuse = bool(found) and ctx.round == 1 and not (method.has_own_steps or ctx.plan.is_compared)
     if ctx.round == ctx.world.rounds and outcomes and not _only_computes(method, ctx):
         found.append(set.intersection(*(outcome.ignored for outcome in outcomes)))
     unused = set().union(*found) - ctx.scratch.get("used", set())
     fix = "train with self.sgd(model, loader, loss) once, and count its steps with client.steps"
     if user_defines(method, "sgd"):
         fix = "choose an optimiser that your own `sgd` implements, or delete that function to use the built-in one"
+    optimiser = method.optimiser_in_force
     for name in sorted(unused.union(*(outcome.replaced for outcome in outcomes))):
         what = name if name == OPTIMISER else f"local.{name}"
-        value = method.optimiser_in_force.phrase() if name == OPTIMISER else getattr(method.optimiser_in_force, name)
-        ctx.warn(f"{method.label}.train ignores {what} = {value}; {fix}", f"ignores {what}")
+        value = optimiser.phrase() if name == OPTIMISER else getattr(optimiser, name)
+        text = f"{method.label}.train ignores {what} = {value}; {fix}"
+        is_lost = name in unused and all(name in outcome.ignored for outcome in outcomes)
+        if may_refuse and is_lost and _is_chosen(optimiser, name):
+            raise BadInput(f"{text}. If another update rule is intended, declare has_own_steps = True")
+        ctx.warn(text, f"ignores {what}")
+
+
+def _is_chosen(optimiser: Any, name: str) -> bool:
+    """Whether somebody asked for a setting. Plain SGD is only what carries a learning rate, epochs and a batch size."""
+    automatic = auto_names(optimiser)
+    if name != OPTIMISER:
+        return name not in automatic
+    chosen = optimiser.with_settings(weight_decay=0.0) if "weight_decay" in automatic else optimiser
+    return not chosen.takes_plain_steps
 
 
 def _only_computes(method: Method, ctx: RoundContext) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Self
 
+from ...core.user_code.user_objects import user_defines
 from ...experiments.experiment import Experiment
 from ...experiments.labels import capitalised
 
@@ -44,4 +45,6 @@ def aggregation_sentence(e: Experiment) -> Compound:
     if e.aggregate.of_models or e.local.sends_answers:
         return Compound(f"{sent}; {combined}.", facts)
     applied = e.server.phrase()
+    if user_defines(e.local, "after"):
+        applied += f", which the final step of {e.local.label} could then change or replace"
     return Compound(f"{sent}; {combined}, and {applied}.", [*facts, f"After aggregation, the server {applied}."])

@@ -72,8 +72,7 @@ def test_it_resumes_exactly():
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:OwnLoop.train ignores local.correct")
-def test_a_sweep_names_it_and_marks_what_it_runs_without():
+def test_a_loop_without_the_parents_correction_and_state_on_self_are_refused():
     class OwnLoop(fl.FedProx):
         def train(self, model, loader, client):
             optimiser = torch.optim.SGD(model.parameters(), self.lr)
@@ -82,17 +81,26 @@ def test_a_sweep_names_it_and_marks_what_it_runs_without():
                 client.loss(model, x, y).backward()
                 optimiser.step()
 
+    class Counts(fl.FedAvg):
+        def before(self, server):
+            self.count = server.round
+
+    for cls, named in ((OwnLoop, "local.correct"), (Counts, "self.count")):
+        with pytest.raises(fl.BadInput, match=named):
+            fl.run(setting(method=cls()))
+
+
+@pytest.mark.slow
+def test_a_sweep_names_it_and_refuses_it_without_its_hooks():
     class Buffered(fl.FedBuff):
         def before(self, server):
             raise AssertionError
 
     with pytest.raises(fl.BadInput, match="Buffered"):
         fl.sweep(setting(), {"method": [fl.FedAvg(), Buffered(size=2)]}, seeds=1, workers=1)
-    with pytest.warns(UserWarning, match="OwnLoop"):
-        results = fl.sweep(setting(), {"method": [fl.FedAvg(), shrinking(fl.FedAvg)(), OwnLoop()]}, seeds=1, workers=1)
-    assert results.data.method.tolist() == ["FedAvg", "Shrinking", "OwnLoop"]
-    assert "correct" in results.marks["OwnLoop"] and len(results.marks) == 1
-    assert results.data.loss[:3].tolist() == pytest.approx([results.data.loss[0]] * 3)
+    results = fl.sweep(setting(), {"method": [fl.FedAvg(), shrinking(fl.FedAvg)()]}, seeds=1, workers=1)
+    assert results.data.method.tolist() == ["FedAvg", "Shrinking"] and not results.marks
+    assert results.data.loss[1] == pytest.approx(results.data.loss[0])
 
 
 def test_hooks_that_cannot_run_are_refused(tmp_path):

@@ -69,11 +69,10 @@ def test_hook_is_refused_where_a_function_is(method):
         SETTING.changed(method=method(), aggregate=fl.Median())
 
 
-def test_hook_that_does_not_run_is_reported():
-    replaced = SETTING.changed(method=Blending()).changed(aggregate=fl.Median())
-    for experiment in (replaced, SETTING.changed(local=Blending())):
-        with pytest.warns(UserWarning, match="Blending.aggregate"):
-            trained(experiment)
+@pytest.mark.parametrize("aggregator", [fl.Mean(), fl.Median()])
+def test_hook_that_would_not_run_is_refused(aggregator):
+    with pytest.raises(fl.BadInput, match="Blending.aggregate"):
+        trained(fl.Experiment(**dict(SETTING) | {"local": Blending(), "aggregate": aggregator}))
 
 
 def test_hook_is_inherited_and_keeps_declared_weights():
@@ -103,7 +102,7 @@ def log_total(method, server):
 
 
 @pytest.mark.slow
-def test_helpers_and_settings_of_that_name_keep_their_results():
+def test_helpers_of_that_name_are_refused_and_settings_are_not():
     class WithHelper(fl.Method):
         def aggregate(self, updates, weights):
             return sum(updates)
@@ -129,8 +128,8 @@ def test_helpers_and_settings_of_that_name_keep_their_results():
     expected = trained(SETTING)
     assert trained(SETTING.changed(method=WithSetting())).equal(expected)
     for method in (WithHelper, WithIndirectHelper, WithOtherArguments):
-        with pytest.warns(UserWarning, match="aggregate"):
-            assert trained(SETTING.changed(method=method())).equal(expected)
+        with pytest.raises(fl.BadInput, match="aggregate"):
+            trained(SETTING.changed(method=method()))
 
 
 def test_our_names_only_the_class():

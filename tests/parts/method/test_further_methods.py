@@ -232,8 +232,7 @@ def test_a_result_that_would_be_ignored_is_refused(tmp_path, hook, body, word):
     assert f"Faulty.{hook}" in text and word in text and "round 2" in text
 
 
-@pytest.mark.filterwarnings("ignore:Misnamed.aggregate is not a hook")
-def test_a_hook_under_another_name_gives_a_warning(go, methods):
+def test_a_hook_with_other_arguments_is_refused(go, methods):
     class Misnamed(fl.Method):
         def train(self, model, loader, client):
             self.helper()
@@ -241,8 +240,9 @@ def test_a_hook_under_another_name_gives_a_warning(go, methods):
         def helper(self):
             pass
 
-        def aggregate(self, server, replies):
+        def aggregate(self, models):
             pass
 
-    assert ["aggregate" in text for text in warned(go(Misnamed(), rounds=1))] == [True]
+    with pytest.raises(fl.BadInput, match="Misnamed.aggregate"):
+        go(Misnamed(), rounds=1)
     assert not warned(go(methods.FedAMP(), rounds=1))

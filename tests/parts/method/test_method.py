@@ -508,14 +508,14 @@ def test_settings_are_validated_saved_and_described(go, Scaffold, refused):
     assert copy.deepcopy(e.local) == e.local
 
 
-@pytest.mark.filterwarnings("ignore:.*OneEpoch.train ignores")
 @pytest.mark.slow
-def test_a_setting_that_the_code_never_reads_gives_a_warning(go, Scaffold):
+def test_a_setting_that_the_code_never_reads_is_refused(go, Scaffold):
     class OneEpoch(fl.Method):
         def train(self, model, loader, client):
             self.sgd(model, loader, lambda x, y: client.loss(model, x, y), epochs=1)
 
-    assert any("epochs = 5" in text for text in warned(go(OneEpoch(epochs=5, lr=0.3))))
+    with pytest.raises(fl.BadInput, match="epochs = 5"):
+        go(OneEpoch(epochs=5, lr=0.3))
     assert not warned(go(OneEpoch(lr=0.3))) and not warned(go(Scaffold(epochs=5)))
 
 

@@ -3,6 +3,7 @@
 import copy
 from functools import partial
 
+import pandas as pd
 import pytest
 import torch
 from torch import nn
@@ -119,15 +120,24 @@ def counts_first(self, model, loader, client):
     return len([*loader]) if client.round == 1 else own_loss(self, model, loader, client)
 
 
+def own_adam(self, model, loader, client):
+    optimiser = torch.optim.Adam(model.parameters(), self.lr)
+    for _ in range(self.epochs):
+        for x, y in loader:
+            optimiser.zero_grad()
+            cross_entropy(model(x), y).backward()
+            optimiser.step()
+
+
 def one_epoch(self, model, loader, client, **options):
     self.sgd(model, loader, partial(client.loss, model), epochs=1, **options)
 
 
 @pytest.mark.parametrize("train, base, expected", [
     (own_loop, fl.SGD(lr=0.3), []),
-    (own_loop, fl.SGD(epochs=2), [(1, "local.epochs")]),
-    (partial(own_loop, lr=0.01), fl.SGD(lr=0.3), [(1, "local.lr")]),
-    (own_loop, fl.SGD(clip=1), [(1, "the optimiser")]),
+    (partial(own_loop, lr=0.01), fl.SGD(epochs=1), [(1, "local.lr")]),
+    (lambda self, *others: own_loop(self, *others, lr=self.lr / 2), fl.SGD(lr=0.3, epochs=1), [(1, "local.lr")]),
+    (own_adam, fl.SGD(lr=0.01), [(1, "the optimiser")]),
     (lambda self, *others: own_loss(self, *others) / self.epochs, fl.SGD(steps=7), [(1, "local.steps")]),
     (on_odd_clients, fl.Adam(), [(2, "the optimiser")]),
     (counts_first, fl.Adam(), []),
@@ -139,6 +149,38 @@ def test_what_train_ignores_is_marked_once(go, train, base, expected):
     assert marks(run) == [(round, f"ignores {what}") for round, what in expected]
 
 
+@pytest.mark.parametrize("train, base, named", [
+    (own_loop, fl.SGD(epochs=2), "local.epochs"), (partial(own_loop, lr=0.01), fl.SGD(lr=0.3), "local.lr"),
+    (own_loop, fl.SGD(clip=1), "the optimiser"), (own_loop, fl.SGD(momentum=0.9), "the optimiser"),
+    (own_loop, fl.Adam(), "the optimiser"), (own_adam, fl.Adam(keep=True), "the optimiser"),
+    (own_adam, fl.Adam(steps=3), "local.steps")])
+def test_a_chosen_setting_that_train_ignores_is_refused(go, train, base, named):
+    with pytest.raises(fl.BadInput, match=f"ignores {named}"):
+        go(method(train=lambda self, *others: train(self, *others))(base_optimiser=base), rounds=1)
+
+
+def test_a_loop_with_the_settings_torch_optimiser_follows_it(go):
+    base = fl.Adam(lr=0.01, epochs=2)
+    same(run := go(method(train=own_adam)(base_optimiser=base)), go(base), 1e-10)
+    assert not warned(run)
+
+
+def test_automatic_weight_decay_is_no_reason_to_refuse(tmp_path):
+    x = torch.randn(60, 40, generator=torch.Generator().manual_seed(0)).numpy()
+    task = fl.from_frame(pd.DataFrame(x).rename(columns=str).assign(y=x[:, 0] > 0), target="y")
+    e = fl.Experiment(task=task, partition=fl.IID(clients=2), rounds=1, method=method(train=own_loop)())
+    assert e.local.optimiser_in_force.weight_decay and marks(fl.run(e, tmp_path / "run"))
+
+
+def test_a_sweep_marks_a_method_that_ignores_the_shared_optimiser(tmp_path):
+    shared = experiment(fl.Adam(lr=0.01), rounds=1)
+    rows = {"FedAvg": fl.FedAvg(), "Mine": method(train=own_loop)()}
+    assert [*fl.sweep(shared, {"method": rows}, seeds=1, workers=1, out=tmp_path / "sweep").marks] == ["Mine"]
+    with pytest.raises(fl.BadInput, match="local.lr"):   # no other method uses it
+        fixed = method(train=lambda self, *others: own_loop(self, *others, lr=0.01))()
+        fl.sweep(experiment(fixed), {"local.lr": [0.1, 0.3]}, seeds=1, workers=1, out=tmp_path / "rates")
+
+
 def test_a_rate_that_only_the_server_reads_is_not_ignored(go):
     def train(self, model, loader, client):
         own_loop(self, model, loader, client, client.received["lr"])
@@ -148,11 +190,11 @@ def test_a_rate_that_only_the_server_reads_is_not_ignored(go):
 
 
 @pytest.mark.parametrize("members, named", [
-    ({"trian": own_loss}, True), ({"aggregate": lambda self, server, replies: None}, True),
+    ({"trian": own_loss}, True), ({"aggregate": lambda self, replies: None}, True),
     ({"befor": lambda self, server: None, "train": own_loss}, True), ({"helper": own_loss, "train": own_loss}, False),
     ({"client_side": own_loss, "before": lambda self, server: None}, False)])
-def test_a_misspelt_hook_is_named(go, members, named):
-    assert any(next(iter(members)) in text for text in warned(go(method(**members)(), rounds=1))) == named
+def test_a_misspelt_hook_is_refused(members, named):
+    assert any(next(iter(members)) in text for text in experiment(method(**members)()).problems()) == named
 
 
 def test_only_a_declaration_rules_out_messages_before_a_run(go):
@@ -323,7 +365,7 @@ def test_activations_on_the_model_last_only_for_the_loss(go):
 @pytest.mark.release
 @pytest.mark.filterwarnings("error:workers = 2")   # the warning that the run stayed in this process
 def test_in_worker_processes(go):
-    for mine in (method(train=own_loss)(base_optimiser=PRIVATE), method(train=own_loop)(base_optimiser=fl.Adam())):
+    for mine in (method(train=own_loss)(base_optimiser=PRIVATE), method(train=own_adam)(lr=0.01)):
         here, there = (go(mine, fl.OneByOne(workers, plain=True), rounds=2) for workers in (1, 2))
         same(here, there, 0)
         assert marks(here) == marks(there)

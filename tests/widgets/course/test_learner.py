@@ -94,9 +94,8 @@ def test_a_missed_week_joins_the_later_ones(learner):
     [
         ("TopK", "(self.k(space), dtype)", "(self.k(space), torch.float16)", fl.SGD()),
         ("TopK", '"values": values}', '"values": values.half()}', fl.SGD()),
-        ("FedAvg", "", "", fl.Adam()),
     ],
-    ids=["declared only", "cast only", "Adam"],
+    ids=["declared only", "cast only"],
 )
 def test_reports_say_when_a_class_does_not_do_what_the_settings_state(learner, name, old, new, local):
     setting = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), local=local, rounds=2)
@@ -105,6 +104,13 @@ def test_reports_say_when_a_class_does_not_do_what_the_settings_state(learner, n
     [mark] = [event.mark for event in run.events if isinstance(event, Warned)]
     assert mark and mark in run.methods_text()
     assert sum(mark in note for note in fl.difference(fl.run(setting), run).notes) == 1
+
+
+@pytest.mark.slow
+def test_the_students_loop_is_refused_with_adam(learner):
+    setting = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), local=fl.Adam(), rounds=1)
+    with pytest.raises(fl.BadInput, match="MyFedAvg"):
+        fl.run(setting.changed(method=written("FedAvg", "", "")()))
 
 
 @pytest.mark.slow

@@ -16,7 +16,6 @@ from ....engine.build_world import rows_of
 from ....engine.plan import examined
 from ....experiments.experiment import Experiment
 from ....experiments.methods.recipes import is_adapter_recipe, untrained_base
-from ....experiments.no_effect import warnings_of
 from ....experiments.paths import value_at
 from ....parts.net.base import Net
 from ....parts.task.benchmarks.downloadable import Downloadable
@@ -92,7 +91,7 @@ def _examine(e: Experiment, changes: dict[str, Any], warm: bool) -> Verdict:
         if plan is None:
             return Verdict(tuple(problems))
         return Verdict((), tuple(Problem.of(remark, path) for path, part in paths_in(plan.experiment)
-                                 for remark in warnings_of(part, plan)))
+                                 for remark in part.remarks(plan)))
     except Exception as error:   # noqa: BLE001   a user's part may raise anything
         return Verdict((Problem(str(error) if isinstance(error, BadInput) else f"{type(error).__name__}: {error}"),))
 
