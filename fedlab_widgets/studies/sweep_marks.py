@@ -80,10 +80,10 @@ def _public_samples(setting: Experiment, cell: Experiment) -> Iterator[Mark]:
         yield Mark(f"takes up to {count:,} samples from the clients, with their true labels, to prepare its model")
 
 
-def shared_setting(e: Experiment, varied: Collection[str], common: Collection[str] = ()) -> str:
-    """A sentence on what all runs share, without the `varied` paths, and with the method's parts in `common` slots."""
+def shared_setting(e: Experiment, varied: Collection[str]) -> str:
+    """A sentence on what all runs share, without the paths that axes or tuning vary."""
     if METHOD in varied:
-        e = separate(e)[1].model_copy(update=chosen_parts(e) | {slot: getattr(e, slot) for slot in common})
+        e = separate(e)[1].model_copy(update=chosen_parts(e))
     said = []
     for slot, value in e:
         usual = slot not in ("task", "partition", "net", "local") and value == Experiment.model_fields[slot].default

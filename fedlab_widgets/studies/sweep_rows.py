@@ -10,12 +10,11 @@ from typing import Any
 
 from ..core.errors import BadInput
 from ..core.spec.aliases import renamed
-from ..core.spec.problem import problems_of, refuse
+from ..core.spec.problem import refuse
 from ..core.text import listed
 from ..core.user_code.user_objects import refreshed
 from ..engine.execution.executors import Executor
 from ..experiments.automatic import automatic_changes
-from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
 from ..experiments.methods.algorithm import as_method
@@ -26,7 +25,7 @@ from ..runs.quick_try import cut
 from ..runs.report.primary_metric import PrimaryMetric
 from .sweep_aliases import path_in, rows_with
 from .sweep_marks import marks_of, shared_setting
-from .sweep_methods import METHOD, changed, varied_parts
+from .sweep_methods import METHOD, changed
 from .sweep_table import Names
 from .sweep_titles import is_title
 
@@ -59,11 +58,10 @@ class Rows:
         self.setting, self._axes, self._tuned, self._keys = setting, axes, tuned, keys
         self._executor, self._device = executor, device
         self._methods = axes.get(METHOD, {})
-        self._common = varied_parts(setting, axes, self._methods.values()) if self._methods else {}
         self.cells: dict[Names, Experiment] = {}
         self.marks: dict[Names, tuple[str, ...]] = {}
         for names in itertools.product(*axes.values()):
-            changes = self._common | {path: axes[path][name] for path, name in zip(axes, names, strict=True)}
+            changes = {path: axes[path][name] for path, name in zip(axes, names, strict=True)}
             with blaming(names):
                 changes = self._resolved(changes)
                 self.cells[names] = self._cell(changes)
@@ -84,7 +82,7 @@ class Rows:
             return ""
         adjusted = [path for cell in self.cells.values() for path in automatic_changes(self.setting, cell)]
         meant = [our_path(key, [self.setting]) for key in self._keys.values()]
-        return shared_setting(self.setting, [*self._axes, *self._tuned, *meant, *adjusted], self._common)
+        return shared_setting(self.setting, [*self._axes, *self._tuned, *meant, *adjusted])
 
     def primary_metric(self) -> PrimaryMetric:
         """The metric that heads the table. This tries each experiment on its data, and so runs the user's code."""
@@ -128,17 +126,7 @@ class Rows:
         return renamed(changes, {path: path_in(row, path, key) or path for path, key in keys.items() if row})
 
     def _cell(self, changes: Mapping[str, Any]) -> Experiment:
-        """An `fl.Method` that cannot train with the setting's optimiser loses it."""
-        methods = self._methods.values()
-        try:
-            cell = up_to_date(cut(changed(self.setting, changes, others=methods)))
-            if methods and cell.local.holds_setting and cell.is_private:  # only a trial shows what its code reads
-                ready(cell, self._executor, self._device)
-            return cell
-        except BadInput as error:
-            if not methods or all(f"local.{OPTIMISER}" not in problem.paths for problem in problems_of(error)):
-                raise
-            return up_to_date(cut(changed(self.setting, changes, hold=False, others=methods)))
+        return up_to_date(cut(changed(self.setting, changes, others=self._methods.values())))
 
     def _marks(self, changes: Mapping[str, Any], cell: Experiment) -> tuple[str, ...]:
         """Lost privacy is refused, unless the row asks for it or is a baseline that sends nothing."""

@@ -76,8 +76,8 @@ def test_a_recipe_with_adamw_keeps_the_settings_optimiser(method, local):
     assert changed(BASE.changed(local=local, name=method), {"method": method}).local == local
 
 
-def test_a_part_stays_if_another_axis_varies_its_setting(tmp_path):
-    grid = Grid.of(BASE.changed(method=fl.TopK()), {"method": ["fedavg"], "encode.fraction": [0.5]}, out=tmp_path)
+def test_an_axis_varies_a_chosen_part_beside_the_methods(tmp_path):
+    grid = Grid.of(BASE.changed(encode=fl.TopK()), {"method": ["fedavg"], "encode.fraction": [0.5]}, out=tmp_path)
     assert [cell.encode for cell in grid.cells.values()] == [fl.TopK(fraction=0.5)]
 
 

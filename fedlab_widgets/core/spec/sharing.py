@@ -58,14 +58,13 @@ def without_setting(part: Part, default: Part) -> Part | None:
     return set_auto(bare, (auto_names(part) - blank.keys()) | by_default)
 
 
-def on_setting(part: Part, given: Part, default: Part, hold: bool = True) -> Part:
+def on_setting(part: Part, given: Part, default: Part) -> Part:
     """A method's part with the values of the setting's part `given`, but for those that its author has chosen.
 
-    Values for which it has no place are dropped; comparing `setting_of` the result with `given` finds them. Without
-    `hold`, a part that could keep all of `given` takes only its shared fields.
+    Values for which it has no place are dropped; comparing `setting_of` the result with `given` finds them.
     """
     own = {name: value for name, value in _shared_values(part).items() if name in chosen_fields(part)}
-    if hold and (holder := part.holds_setting):
+    if holder := part.holds_setting:
         if (held := getattr(part, holder)) is not None and not in_setting(held):
             given = on_setting(held, given, default)
         elif held is not None and holder in part.model_fields_set:

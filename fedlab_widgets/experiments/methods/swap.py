@@ -64,13 +64,12 @@ def method_of(e: Experiment) -> Any:
     return named(parts, bounded=_central(e))
 
 
-def swap(e: Experiment, changes: Mapping[str, Any], hold: bool = True) -> Swap:
+def swap(e: Experiment, changes: Mapping[str, Any]) -> Swap:
     """Replace an experiment's method with that under the key "method", after the changes to the setting.
 
     Args:
         e: The experiment.
         changes: As `Experiment.changed` takes them. A method's parts among them are added to the new method.
-        hold: False for an `fl.Method` that cannot train with the setting's optimiser, which is then lost.
     """
     from .choices import chosen_parts, omitted_by_baseline, own_parts  # which imports this module
 
@@ -91,22 +90,22 @@ def swap(e: Experiment, changes: Mapping[str, Any], hold: bool = True) -> Swap:
         setting = replace(setting, omitted_by_baseline(setting), Unchecked)
     if method.hooks_class:
         _check_hooks(setting, method)
-    new, lost = _put_on(setting, method, hold, asked)
+    new, lost = _put_on(setting, method, asked)
     # A method's own optimiser takes "local.lr" too. Corrections have been added to the method's.
     rest = {path: value for path, value in dotted.items()
             if path not in first or has_path(new, path) and not path.startswith(("local.correct", "partition"))}
     if "name" not in changes and has_default_name(e) and separate(new)[0] != separate(e)[0]:
-        new = new.model_copy(update={"name": _name_on(setting, method, hold)})
+        new = new.model_copy(update={"name": _name_on(setting, method)})
     return Swap(new, [problem for problem in lost if problem.paths[-1] not in rest], rest)
 
 
-def _name_on(e: Experiment, method: Algorithm, hold: bool) -> str:
+def _name_on(e: Experiment, method: Algorithm) -> str:
     """The name of the method alone, so that the parts beside it remain choices."""
     from .choices import CHOICE_SLOTS
 
     plain = separate(e)[1]
     bare = with_computed(e, **{slot: getattr(plain, slot) for slot in CHOICE_SLOTS})
-    return name_for(as_method(_put_on(bare, method, hold, {})[0].method))
+    return name_for(as_method(_put_on(bare, method, {})[0].method))
 
 
 def _check_hooks(e: Experiment, method: Algorithm) -> None:
@@ -126,7 +125,7 @@ def _unsaved_attributes(method: Algorithm) -> list[str]:
             *(name for name, value in private.items() if repr(value) != repr(usual.get(name)))]
 
 
-def _put_on(e: Experiment, method: Algorithm, hold: bool, asked: dict[str, Any]) -> tuple[Experiment, list[Problem]]:
+def _put_on(e: Experiment, method: Algorithm, asked: dict[str, Any]) -> tuple[Experiment, list[Problem]]:
     """An experiment with a method beside its own parts and those `asked` for, and the values that are lost."""
     added, setting = separate(e)
     parts, clashes = combined(method.parts, asked | added)
@@ -137,7 +136,7 @@ def _put_on(e: Experiment, method: Algorithm, hold: bool, asked: dict[str, Any])
     if correct:
         given["local"] = given["local"].model_copy(update={"correct": correct})
     for slot, part in given.items():
-        parts[slot] = on_setting(parts[slot], part, _default(e, slot), hold) if slot in parts else part
+        parts[slot] = on_setting(parts[slot], part, _default(e, slot)) if slot in parts else part
     new = replace(setting, parts, Unchecked)
     if any(each not in separate(new)[0].get("correct", ()) for each in correct):
         raise BadInput(f"method = {method.label} has corrections, which local = {new.local._title} cannot apply; "

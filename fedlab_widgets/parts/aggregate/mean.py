@@ -5,7 +5,9 @@ from pydantic import Field
 
 from ...core import large_tensors
 from ...core.spec.part import part
+from ...core.spec.problem import PrivacyProblem
 from ...core.types import Kind
+from ...core.user_code.user_objects import user_defines
 from .base import Aggregate
 
 BOUNDED_MEAN: dict[str, Any] = {"weights": "uniform", "denominator": "expected"}   # for which central DP is calibrated
@@ -52,6 +54,14 @@ class Mean(Aggregate):
     def sensitivity(self):
         # A weight above 1, or a denominator that depends on who came, would let one client change more than its bound.
         return 1.0 if self.weights != "samples" and self.denominator == "expected" else None
+
+    def problems_with_data(self, plan):
+        mechanism = plan.experiment.privatise
+        changes_sum = user_defines(self, "weigh", "fold", "finish") and not user_defines(self, "sensitivity")
+        if mechanism and mechanism.central and changes_sum:
+            yield PrivacyProblem(f"aggregate = {self._title} changes the mean to which the noise is calibrated, so "
+                                 "epsilon would not hold", "use fl.Mean, or declare its `sensitivity`",
+                                 "aggregate privatise")
 
     @property
     def equal_weights(self):
