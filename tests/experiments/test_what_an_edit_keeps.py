@@ -43,6 +43,27 @@ def test_dp_sgd_stays_beneath_a_method_that_is_given_by_its_slot():
     assert held == PLAIN.changed(method=fl.FedNTD(), local=fl.Adam().private(**TERMS))
 
 
+def test_no_new_local_training_drops_the_privacy_of_another_class():
+    class Strict(fl.PrivateSGD):
+        epsilon: float | None = 1.0
+
+    for start in (PLAIN.changed(local=Strict()), fl.recipe("bag-labels")):
+        for local in (fl.SGD(lr=0.05), fl.Adam(), fl.FedNTD(), train):
+            for method in ({}, {"method": fl.FedAdam()}) if isinstance(start.local, Strict) else ({},):
+                kept = outcome(start.changed, local=local, **method)
+                assert kept is None or kept["local"].protected_unit, (start, local, method)
+
+
+def test_a_changed_mean_is_refused_under_central_dp():
+    class Amplified(fl.Mean):
+        def fold(self, total, rows, weights):
+            return super().fold(total, 100 * rows, weights)
+
+    e = PLAIN.changed(aggregate=Amplified(weights="uniform", denominator="expected"))
+    assert e.problems() == []
+    assert [problem.paths for problem in e.problems(privatise=fl.CentralDP())] == [("aggregate", "privatise")]
+
+
 def test_an_axis_that_has_dp_sgd_among_its_values_varies_the_privacy():
     assert [e.is_private for e in rows(PRIVATE, local=[fl.SGD(), fl.PrivateSGD()])] == [False, True]
     assert [e.is_private for e in rows(PRIVATE, local=[fl.SGD(), fl.Adam()])] == [True, True]

@@ -17,7 +17,7 @@ from ...core.spec.sharing import on_setting, replaces_setting, setting_of, witho
 from ...parts.aggregate.mean import BOUNDED_MEAN
 from ...parts.partition.base import unpooled
 from ..automatic import usual_optimiser
-from ..editing import METHOD, METHOD_SLOTS, SHARED_SLOTS, keeping_privacy, replace
+from ..editing import METHOD, METHOD_SLOTS, SHARED_SLOTS, keeping_privacy, refuse_lost_privacy, replace
 from ..experiment import OFF, Experiment, Unchecked
 from ..labels import table, value_label
 from ..paths import differences, has_path, value_at
@@ -78,6 +78,7 @@ def swap(e: Experiment, changes: Mapping[str, Any]) -> Swap:
     whole = {path: value for path, value in changes.items() if "." not in path and path != METHOD}
     before = separate(e)[1]
     setting = replace(before, chosen | dict(keeping_privacy(before, whole)), Unchecked)
+    refuse_lost_privacy(before, whole, setting)
     # A default that is asked for, as in `aggregate=fl.Mean()`, counts like any other part.
     asked = {slot: part for slot in METHOD_SLOTS if whole.get(slot) not in OFF
              and (part := getattr(setting, slot)) and part == getattr(before, slot) == DEFAULTS[slot]}
