@@ -106,6 +106,13 @@ def _mitigation_problems(e: Experiment) -> Iterator[Problem]:
                 "clear evaluate.patience, evaluate.target and evaluate.keep_best",
                 "fairness",
             )
+        if mitigation._weights_clients and not e.aggregate.heeds_weights:
+            yield Problem(
+                f"fairness = {mitigation._title} changes the aggregation weights, but aggregate = {e.aggregate._title} "
+                "ignores weights",
+                "set aggregate to 'mean'",
+                "fairness aggregate",
+            )
         changes_loss = implements(mitigation, "penalty", "rows")
         if changes_loss and not (e.local.heeds_fairness and e.local.optimiser_in_force.heeds_fairness):
             yield Problem(

@@ -36,9 +36,21 @@ def ineffective(e: Experiment, clients: int | None) -> Iterator[Problem]:
 
             hooks = [name for name in dir(type(part)) if callable(getattr(type(part), name, None))]
             yield from (Problem.of(text, path) for text in uncalled_functions(type(part), hooks))
+    yield from _beside_baseline(e)
     if clients and not e.distribute.pools:  # centralised training is a baseline of any clients
         for path, part in paths_in(e):
             yield from (Problem.of(problem, path) for problem in part._ineffective(e, clients))
+
+
+def _beside_baseline(e: Experiment) -> Iterator[Problem]:
+    if e.distribute.shares_weights:
+        return
+    from .methods.choices import idle_slots  # other runs need not load the methods
+
+    for slot in idle_slots(e):
+        if (part := getattr(e, slot)) != type(e).model_fields[slot].default:
+            text = f"{slot} = {part!r:.60} has no effect, because this baseline sends no updates"
+            yield Problem(text, f"set {slot} to None", slot, [{slot: None}])
 
 
 def ineffective_in_all(e: Experiment, clients: int, rows: Collection[Experiment]) -> Iterator[Problem]:

@@ -13,6 +13,7 @@ from ..core.spec.aliases import renamed
 from ..core.spec.part import Spec, paths_in
 from ..core.spec.size_limits import check_size
 from ..experiments.experiment import Experiment
+from ..experiments.methods.choices import idle_slots
 from ..experiments.path_aliases import depends_on_parts, our_path, own_paths, rooted, sampler_for
 from ..experiments.paths import has_path
 from ..parts.partition.base import unpooled
@@ -85,6 +86,8 @@ def path_in(row: Experiment, path: str, key: str) -> str:
     """The path that `changed` gives a key in one row; "" if the row lacks it. The results call the key `path`."""
     with_clients = row.model_copy(update={"partition": unpooled(row.partition)})
     meaning = our_path(key, [with_clients])
+    if meaning.partition(".")[0] in idle_slots(row) and "." in meaning:
+        return ""
     if has_path(with_clients, meaning) or has_path(row, meaning):
         return meaning
     if path.startswith("method.") and (own := own_paths(path.removeprefix("method."), row)):

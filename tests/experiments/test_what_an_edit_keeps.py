@@ -104,8 +104,8 @@ def test_an_optimiser_that_was_meant_as_a_baseline_is_refused(start):
 
 def test_choices_stay_through_any_sequence_of_methods():
     chosen = {"aggregate": fl.Krum(f=1), "encode": fl.Quantise(), "personalise": fl.FineTune()}
-    momentum = PLAIN.changed(server=fl.ServerMomentum())
-    assert momentum.changed(method=fl.FedProx()).server == momentum.server
+    for momentum in (PLAIN.changed(server=fl.ServerMomentum(), name=name) for name in ("fedavg", "mine")):
+        assert momentum.changed(method=fl.FedProx()).server == momentum.server
     for name in ({}, {"name": "mine"}):
         e = start = PLAIN.changed(attack=fl.SignFlip(malicious=0.1), **chosen, **name)
         for method in (fl.FedProx(), fl.FedAdam(), fl.FedNTD(), "scaffold", fl.FedAvg()):
@@ -121,6 +121,11 @@ def test_choices_stay_through_any_sequence_of_methods():
 )
 def test_the_parts_of_the_former_method_leave(method):
     assert PLAIN.changed(method=method).changed(method=fl.FedAvg()) == PLAIN
+    named = PLAIN.changed(name="mine")
+    for e in (named.changed(method=method), PLAIN.changed(method=method).changed(name="mine")):
+        exec(e.to_python(), scope := {})
+        for twin in (e.changed(seed=0), fl.Experiment.from_json(e.to_json()), scope["experiment"]):
+            assert twin.changed(method=fl.FedAvg()) == named
     beside = PLAIN.changed(fairness=fl.PropFair()) if method == fl.QFedAvg() else PLAIN
     assert beside.changed(method=method).changed(method=fl.FedProx()) == beside.changed(method=fl.FedProx())
 
@@ -135,7 +140,7 @@ def test_a_recipe_keeps_its_edited_arguments_in_its_own_row():
 
 def test_a_row_that_would_equal_fedavgs_is_refused():
     with pytest.raises(fl.BadInput):
-        rows(fl.recipe("krum").changed(name="mine"), method=["fedavg", "krum"])
+        rows(PLAIN.changed(aggregate=fl.recipe("krum").aggregate), method=["fedavg", "krum"])
 
 
 def test_none_switches_a_slot_off():
@@ -175,6 +180,24 @@ def test_a_baseline_omits_what_does_not_apply_to_it(baseline, changes):
     assert (e.privatise, e.fairness, e.probe) == (None, (), ())
     assert e.local.protected_unit == setting.local.protected_unit
     assert rows(setting, method=[fl.FedAvg(), baseline]) == [setting, e]
+
+
+@pytest.mark.parametrize("baseline", [fl.Centralised(), fl.LocalOnly()], ids=repr)
+def test_a_baseline_refuses_what_is_added_later_and_ignores_it_on_an_axis(baseline):
+    e = PLAIN.changed(method=baseline)
+    for changes in ({"privatise": fl.LocalDP()}, {"server.lr": 0.5}, {"aggregate": fl.Median()}):
+        assert e.problems(**changes)
+    assert rows(PLAIN, method=[fl.FedAvg(), baseline], **{"server.lr": [0.5]})[1] == e
+
+
+def test_only_pooled_training_keeps_a_mitigation_that_sends_statistics():
+    e = fl.Experiment(fairness=fl.Reweigh())
+    assert [e.changed(method=method).fairness for method in (fl.Centralised(), fl.LocalOnly())] == [e.fairness, ()]
+
+
+def test_a_row_can_give_up_a_choice():
+    (row,) = rows(PLAIN.changed(aggregate=fl.Median()), method=[{"method": "krum", "aggregate": None}])
+    assert row.aggregate == fl.recipe("krum").aggregate
 
 
 # A menu with its entry, the request, and the arguments of `changed`.

@@ -9,7 +9,7 @@ from ...core.errors import BadInput
 from ...core.spec.part import Part, parts_in
 from ...core.spec.problem import Problem, problems_of
 from ..editing import METHOD, Changes, edited, lost_classes
-from ..experiment import Experiment
+from ..experiment import Experiment, part_key
 from ..paths import has_path, value_at
 from .algorithm import as_method
 from .choices import chosen_parts, own_parts, without_choices
@@ -83,8 +83,8 @@ def _has(e: Experiment, path: str, value: Any) -> bool:
     return has_path(setting, path) and value_at(setting, path) == value
 
 
-def _method_classes(e: Experiment) -> set[tuple[str, str]]:
+def _method_classes(e: Experiment) -> set[str]:
     parts, setting = separate(e)
     outermost = [part for value in parts.values() for part in (value if isinstance(value, tuple) else [value])]
     shared = {type(part) for part in parts_in(setting)}
-    return {(part.slot, type(part).name) for part in outermost if type(part) not in shared}
+    return {part_key(part) for part in outermost if type(part) not in shared}

@@ -71,7 +71,7 @@ def swap(e: Experiment, changes: Mapping[str, Any]) -> Swap:
         e: The experiment.
         changes: As `Experiment.changed` takes them. A method's parts among them are added to the new method.
     """
-    from .choices import chosen_parts, omitted_by_baseline, own_parts  # which imports this module
+    from .choices import chosen_parts, keys_of, omitted_by_baseline, own_parts, remembering  # they import this module
 
     chosen = chosen_parts(e) if METHOD in changes or own_parts(e) else {}   # alone, a codec may be FedPAQ
     method = _method_in(changes, e)
@@ -88,7 +88,7 @@ def swap(e: Experiment, changes: Mapping[str, Any]) -> Swap:
              if path.partition(".")[0] not in (METHOD, *METHOD_SLOTS) and has_path(setting, path)}
     setting = replace(setting, first, Unchecked)
     if not method._federates:
-        setting = replace(setting, omitted_by_baseline(setting), Unchecked)
+        setting = replace(setting, omitted_by_baseline(setting, method.parts["distribute"].pools), Unchecked)
     if method.hooks_class:
         _check_hooks(setting, method)
     new, lost = _put_on(setting, method, asked)
@@ -97,6 +97,7 @@ def swap(e: Experiment, changes: Mapping[str, Any]) -> Swap:
             if path not in first or has_path(new, path) and not path.startswith(("local.correct", "partition"))}
     if "name" not in changes and has_default_name(e) and separate(new)[0] != separate(e)[0]:
         new = new.model_copy(update={"name": _name_on(setting, method)})
+    new = remembering(new, keys_of(method.parts) - keys_of(chosen))
     return Swap(new, [problem for problem in lost if problem.paths[-1] not in rest], rest)
 
 

@@ -29,6 +29,7 @@ class ClientLoss(Fairness):
     """
 
     fair_between = "clients"
+    _weights_clients = True
 
     @abstractmethod
     def due(self, losses: Tensor, shares: Tensor, mine: PartState) -> tuple[Tensor, PartState]:
@@ -38,9 +39,6 @@ class ClientLoss(Fairness):
         """
 
     def misfits(self, e: Any) -> Iterator[str]:
-        if not e.aggregate.heeds_weights:
-            yield Problem(f"fairness = {self._title} changes the aggregation weights, but aggregate = "
-                          f"{e.aggregate._title} ignores weights", "set aggregate to 'mean'", "aggregate")
         if e.encode.sums:
             yield Problem(f"fairness = {self._title} needs the server to weight each client by its loss, but encode = "
                           f"{e.encode._title} hides individual clients from it",

@@ -39,6 +39,7 @@ class FairWeights(Fairness):
 
     label = "FairFed"
     needs_classes = True
+    _weights_clients = True
     when = "when some clients are fairer than others"
 
     beta: float = Field(1.0, ge=0, le=100, description="how strongly the aggregation weights respond to the gaps")
@@ -47,11 +48,6 @@ class FairWeights(Fairness):
 
     def aimed_metric(self) -> str:
         return f"{self.gap}_gap"
-
-    def misfits(self, e):
-        if not e.aggregate.heeds_weights:
-            yield Problem("fairness = FairWeights changes the aggregation weights, but aggregate = "
-                          f"{e.aggregate._title} ignores weights", "set aggregate to 'mean'", "aggregate")
 
     def problems_with_data(self, plan):
         data, task = plan.world.data, plan.world.task.name

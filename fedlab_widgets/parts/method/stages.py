@@ -46,12 +46,13 @@ def stages_of(method: Method, e: Experiment) -> Iterator[Stage]:
         yield Stage(Point.END, _report_messages)
         yield Stage(Point.END, partial(_report_ignored, method))
     if aggregates:
-        yield Stage(Point.AGGREGATE, partial(_aggregate, method), StageOrder.FIRST)
+        hook = DiscardCheck("aggregate", partial(_with_replies, method, "aggregate"))
+        yield Stage(Point.AGGREGATE, partial(_aggregate, hook), StageOrder.FIRST)
         yield from _on_new_model(_restore_outside_update)
     if method._has("after"):
         after = partial(_with_replies, method, "after")
         yield Stage(Point.STEP, _keep_blocks, StageOrder.FIRST)
-        yield from _on_new_model(DiscardCheck(after) if user_defines(method, "after") else after)
+        yield from _on_new_model(DiscardCheck("after", after) if user_defines(method, "after") else after)
 
 
 def _on_new_model(function: Callable[[Tensor, RoundContext], Tensor]) -> Iterator[Stage]:
@@ -73,11 +74,11 @@ def _before(method: Method, cohort: Cohort, ctx: RoundContext) -> Cohort:
     return cohort
 
 
-def _aggregate(method: Method, blocks: dict[str, Tensor], ctx: RoundContext) -> dict[str, Tensor]:
+def _aggregate(hook: DiscardCheck, blocks: dict[str, Tensor], ctx: RoundContext) -> dict[str, Tensor]:
     """The hook starts from the weighted mean. The model that it leaves, minus the previous one, is the update."""
     sent, previous = ctx.world.sent, ctx.run_state.model
     _keep_blocks(blocks, ctx)
-    weights = _with_replies(method, "aggregate", previous + sent.put(blocks["update"]), ctx)
+    weights = hook(previous + sent.put(blocks["update"]), ctx)
     local = ctx.world.layout.columns(ctx.plan.experiment.distribute.kept(ctx.world.layout))
     weights = local.put(local.take(previous), into=weights)   # no aggregator combines the layers that clients keep
     ctx.scratch["outside update"] = sent.put(sent.take(previous), into=weights)

@@ -243,3 +243,13 @@ def test_a_subclass_of_feddf_keeps_its_aggregator():
 
     methods = (cls(public_samples=20, server_steps=2) for cls in (Mine, fl.FedDF))
     same(*(trained(each, aggregate=fl.Median()) for each in methods), 0)
+
+
+def test_a_mitigation_that_weights_clients_is_refused_unless_the_hook_uses_the_weights():
+    def weighted(self, server, replies):
+        vector_to_parameters(sum(reply.weight * flat(reply.model) for reply in replies), server.model.parameters())
+
+    with pytest.raises(fl.BadInput, match="TERM"):
+        trained(method(aggregate=fedvarp), fairness=fl.TERM())
+    own, built_in = (trained(each, fairness=fl.TERM()) for each in (method(aggregate=weighted), fl.FedAvg()))
+    assert torch.allclose(flat(own.model()), flat(built_in.model()))
