@@ -11,7 +11,7 @@ from typing import Any
 from torch import Tensor, nn
 
 from ..errors import BadInput
-from ..user_code.fingerprint import PACKAGE
+from ..imports import is_built_in
 
 OUTPUT_NAMES = ("logits", "out", "output", "outputs", "prediction", "predictions", "pred")
 
@@ -61,7 +61,7 @@ def arguments(model: nn.Module, x: Any) -> tuple[tuple[Any, ...], dict[str, Any]
     A tuple or dict is unpacked unless `forward` takes it as a single argument. Keys that `forward` does not name are
     left out, as the Hugging Face Trainer does.
     """
-    if not isinstance(x, Inputs) or type(model).__module__.startswith(f"{PACKAGE}."):   # our wrappers pass it on
+    if not isinstance(x, Inputs) or is_built_in(type(model)):   # our wrappers pass it on
         return (x,), {}
     spec = _signature(inspect.unwrap(getattr(model.forward, "__func__", nn.Module.forward)))
     names, value = spec.args[1:], x.value

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from ..errors import BadInput
-from ..imports import PACKAGE
+from ..imports import is_built_in
 
 TABLE = tomllib.loads(Path(__file__).with_name("synonyms.toml").read_text(encoding="utf-8"))
 _OUR_NAMES = {other: name for name, others in TABLE["other_names"].items() for other in others.split()}
@@ -122,7 +122,3 @@ def spec_arguments(cls: Any, positional: tuple[Any, ...], keywords: dict[str, An
     if main in keywords:
         raise UnknownKeyword(f"{main} is given both by position and by name; give it only once")
     return {main: positional[0], **keywords}
-
-
-def is_built_in(cls: type) -> bool:
-    return cls.__module__.partition(".")[0] == PACKAGE

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from ..imports import PACKAGE
+from ..imports import is_built_in
 
 if TYPE_CHECKING:
     from .part import Spec
@@ -22,8 +22,7 @@ def names_for_users(cls: type[Spec]) -> set[str]:
     if not hasattr(cls, "_for_users"):
         return public_members(bases)
     declared = {name for base in bases for name in vars(base).get("_for_users", ()) if hasattr(cls, name)}
-    built_in = [base for base in cls.__mro__ if base.__module__.partition(".")[0] == PACKAGE]
-    added = public_members(bases) - public_members(built_in) - cls.__class_vars__
+    added = public_members(bases) - public_members(filter(is_built_in, cls.__mro__)) - cls.__class_vars__
     return declared | added
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..errors import BadInput
-from ..imports import PACKAGE
+from ..imports import is_built_in
 
 _TRAFFIC = "`messages`, and a stage that writes to `ctx.transfers`"
 _PARTICIPATION = "`participation`"
@@ -52,7 +52,7 @@ def refuse_retired_hooks(cls: type, slot: str) -> None:
     """Raise BadInput if a user's class, or a mixin of it, defines a retired hook. Fields may have any name."""
     if slot == "attack" and "liars" in getattr(cls, "model_fields", ()):
         raise BadInput(f"{cls.__name__} has a field `liars`, which no longer decides who attacks; call it `malicious`")
-    own = [base for base in cls.__mro__ if base.__module__.partition(".")[0] != PACKAGE]
+    own = [base for base in cls.__mro__ if not is_built_in(base)]
     for name, successor in retired_hooks(slot).items():
         if any(name in vars(base) for base in own):
             raise BadInput(

@@ -12,11 +12,10 @@ from typing import get_args
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
+from ..imports import is_built_in
 from .auto import declared_default
 from .bibliography import cited
 from .plain_signature import default_code
-
-PACKAGE = __name__.partition(".")[0]
 
 
 def document_fields(cls: type[BaseModel], skip: Collection[str] = ()) -> None:
@@ -32,7 +31,7 @@ def document_fields(cls: type[BaseModel], skip: Collection[str] = ()) -> None:
 
 def _add_references(cls: type) -> None:
     text = inspect.cleandoc(cls.__doc__ or "")
-    if cls.__module__.startswith(f"{PACKAGE}.") and "References:" not in text and (works := cited(text)):
+    if is_built_in(cls) and "References:" not in text and (works := cited(text)):
         items = (textwrap.fill(f"{work.reference()} {work.note}", 116, initial_indent="    - ",
                                subsequent_indent=" " * 6, break_on_hyphens=False) for work in works)
         cls.__doc__ = "\n".join((text, "", "References:", *items))

@@ -16,9 +16,10 @@ from weakref import WeakValueDictionary
 from pydantic import Field, PrivateAttr
 
 from ..errors import BadInput
+from ..imports import is_built_in
 from ..spec.part import Part, Spec, parts_in, refresh_forms
 from ..spec.spec_text import Call, keyword_texts, non_default_fields
-from .fingerprint import PACKAGE, code_fingerprint, fingerprint
+from .fingerprint import code_fingerprint, fingerprint
 from .redefinitions import outdated
 
 S = TypeVar("S", bound=Spec)
@@ -231,12 +232,12 @@ def outdated_code(spec: Spec) -> Iterator[str]:
 
 def is_custom_class(part: object) -> bool:
     """Whether a part's class is defined outside this package."""
-    return type(part).__module__.partition(".")[0] != PACKAGE
+    return not is_built_in(type(part))
 
 
 def user_defines(part: Part, *names: str) -> bool:
     """Whether a class outside this package defines one of these hooks of a part."""
-    return any(vars(base).keys() & names for base in type(part).__mro__ if base.__module__.partition(".")[0] != PACKAGE)
+    return any(vars(base).keys() & names for base in type(part).__mro__ if not is_built_in(base))
 
 
 def implements(part: Part, *hooks: str) -> bool:

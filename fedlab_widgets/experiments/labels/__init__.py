@@ -14,13 +14,12 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from ...core.spec.aliases import is_built_in
+from ...core.imports import is_built_in
 from ...core.spec.bibliography import expand, source_paragraph
 from ...core.spec.part import Part
 from ..part_labels import capitalised, own_text, part_label
 from ..paths import value_at
 
-PACKAGE = __name__.partition(".")[0]
 # The names under which runs of the lab's examples are stored. Their method is FedAvg.
 EXAMPLES = ("watch-it-learn", "who-is-treated-differently", "clients-that-disagree", "a-liar-among-us", "privacy-costs",
             "what-the-server-sees")

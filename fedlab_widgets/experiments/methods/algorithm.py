@@ -10,7 +10,7 @@ from pydantic_core import PydanticCustomError
 from torch import nn
 
 from ...core.errors import BadInput
-from ...core.imports import PACKAGE
+from ...core.imports import is_built_in
 from ...core.spec import index
 from ...core.spec.part import Part, Spec, built_in_name, slot, slots
 from ...core.spec.spec_help import document_fields
@@ -83,7 +83,7 @@ class Algorithm(Hooks):
     @classmethod
     def __pydantic_init_subclass__(cls, **kwargs: Any) -> None:
         document_fields(cls, skip=Algorithm.model_fields)
-        if cls.__module__.partition(".")[0] != PACKAGE:
+        if not is_built_in(cls):
             from .subclasses import hooks_class  # which imports this module
 
             cls.hooks_class = hooks_class(cls)

@@ -11,8 +11,8 @@ import torch
 from torch import nn
 
 from ...core.data.client_data import Data
+from ...core.imports import is_built_in
 from ...core.spec.part import Part, parts_in
-from ...core.user_code.fingerprint import PACKAGE
 from ...core.user_code.module_copy import own_copy
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ class Net(Part):
     @classmethod
     def __pydantic_init_subclass__(cls, **kwargs: Any) -> None:
         super().__pydantic_init_subclass__(**kwargs)
-        if "build" in vars(cls) and cls.__module__.partition(".")[0] != PACKAGE:
+        if "build" in vars(cls) and not is_built_in(cls):
             type.__setattr__(cls, "build", _copying(cls.build))
 
     @classmethod

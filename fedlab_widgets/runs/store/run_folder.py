@@ -28,7 +28,7 @@ from ...core.errors import BadInput, DiskProblem
 from ...core.events import Event
 from ...core.files import patiently, settle, write_whole
 from ...core.layout import Layout
-from ...core.spec.part import Spec, lookup
+from ...core.spec.part import lookup, parts_in
 from ...core.spec.saved_spec import BUILT_IN
 from ...core.tensor_file import Stored, loaded
 from ...core.types import ClientTable, PartState, RunState
@@ -447,20 +447,15 @@ def _digest(tensors: Mapping[str, Stored]) -> str:
     return digest.hexdigest()
 
 
-def _sources(value) -> dict[str, str]:
+def _sources(experiment: Experiment) -> dict[str, str]:
     """The source of every part that was defined in a cell or script, by slot and name."""
-    if isinstance(value, tuple):
-        return {k: v for item in value for k, v in _sources(item).items()}
-    if not isinstance(value, Spec):
-        return {}
     found = {}
-    if type(value).__module__ == "__main__":
-        try:
-            found[f"{value.slot}.{type(value).name}"] = inspect.getsource(type(value))
-        except (OSError, TypeError):
-            found[f"{value.slot}.{type(value).name}"] = "(the source could not be read)"
-    for field in type(value).model_fields:
-        found |= _sources(getattr(value, field))
+    for cls in map(type, parts_in(experiment)):
+        if cls.__module__ == "__main__":
+            try:
+                found[f"{cls.slot}.{cls.name}"] = inspect.getsource(cls)
+            except (OSError, TypeError):
+                found[f"{cls.slot}.{cls.name}"] = "(the source could not be read)"
     return found
 
 

@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from pydantic import BaseModel
 
 from ...core.errors import BadInput
+from ...core.imports import is_built_in
 from ...core.language import language, speaking, translate, translate_label
 from ...core.spec.auto import AUTO, auto_names
 from ...core.spec.data_fields import shown
@@ -74,7 +75,7 @@ def of_field(cls: type[BaseModel], name: str) -> Word:
     holds = _part_of(field.annotation)
     about = (labels.field_description(cls, name) or labels.slot_description(getattr(holds, "slot", ""))
              or f"A setting of {_holder(cls)}.")
-    ours = cls.__module__.startswith(labels.PACKAGE + ".")   # a user's part means what its description says
+    ours = is_built_in(cls)   # a user's part means what its description says
     word = GLOSSARY[TERMS[key]] if key in TERMS and ours else None
     if word and (holds or translate(word.sentence) != word.sentence):   # ranges and defaults are worded in English only
         return word

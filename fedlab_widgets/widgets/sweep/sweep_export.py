@@ -11,6 +11,7 @@ from typing import Any
 import ipywidgets as w
 import numpy as np
 
+from ...core.imports import is_built_in
 from ...core.language import language, speaking, translate
 from ...core.spec.aliases import renamed
 from ...core.spec.part import Spec
@@ -50,7 +51,7 @@ def _code(value: Any) -> str:
     if isinstance(value, partial):
         keywords = (f"{key}={_code(item)}" for key, item in value.keywords.items())
         return f"functools.partial({', '.join([*map(_code, (value.func, *value.args)), *keywords])})"
-    if isinstance(value, type) and value.__module__.startswith("fedlab_widgets."):
+    if isinstance(value, type) and is_built_in(value):
         return f"fl.{value.__name__}"
     if callable(value) and not isinstance(value, Spec):
         name = getattr(value, "__name__", "")
