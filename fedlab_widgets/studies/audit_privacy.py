@@ -14,6 +14,7 @@ from torch import Tensor
 
 from ..core.errors import BadInput
 from ..core.random.rng import seeded
+from ..core.spec.guarantee import epsilon_text
 from ..core.threads import one_thread
 from ..core.types import VALUES
 from ..core.world import seed_of
@@ -71,9 +72,9 @@ class PrivacyAudit:
     def __str__(self) -> str:
         lines = (
             f"{self.verdict.capitalize()}: {self.reason}.",
-            f"Claimed ε:   {_amount(self.epsilon)} at δ = {self.delta:.2g} per {self.unit}{self.qualification}",
+            f"Claimed ε:   {epsilon_text(self.epsilon)} at δ = {self.delta:.2g} per {self.unit}{self.qualification}",
             f"Lower bound: {_rounded_down(self.epsilon_lower)} (95% confidence, {self.canaries:,} canaries)",
-            f"Estimate:    {_amount(self.epsilon_estimate)} (not a bound)",
+            f"Estimate:    {epsilon_text(self.epsilon_estimate)} (not a bound)",
         )
         return "\n".join(lines)
 
@@ -177,10 +178,6 @@ def _verdict(evidence: Evidence, lower: float, claim: float) -> tuple[Verdict, s
 
 def _rounded_down(epsilon: float) -> str:
     return "∞" if epsilon == math.inf else f"{math.floor(100 * epsilon) / 100:g}"
-
-
-def _amount(epsilon: float) -> str:
-    return "∞" if epsilon == math.inf else f"{epsilon:.3g}"
 
 
 def _incompatibilities(plan: Plan) -> Iterator[str]:

@@ -146,7 +146,7 @@ class Guarantee:
     @property
     def terms(self) -> str:
         """Epsilon with its unit, what it covers, who is trusted and where the noise comes from, as sentences."""
-        each = [f"{who}, ε = {_amount(epsilon)}" for who, epsilon in self.epsilon_against.items()]
+        each = [f"{who}, ε = {epsilon_text(epsilon)}" for who, epsilon in self.epsilon_against.items()]
         against = f" Against {'; against '.join(each)}." if each else ""
         return f"{self}.{against} {self.conditions}"
 
@@ -164,7 +164,7 @@ class Guarantee:
     def __str__(self) -> str:
         if self.epsilon is None:
             return f"{self.mechanism} (no ε){self.qualification}"
-        amount = _amount(self.epsilon)
+        amount = epsilon_text(self.epsilon)
         return f"ε = {amount}, δ = {self.delta or 0:.2g} per {self.unit} ({self.mechanism}){self.qualification}"
 
 
@@ -177,5 +177,5 @@ def with_trust(mechanism: str) -> str:
     return f"{mechanism} (trusts {TRUSTED[mechanism]})" if mechanism in TRUSTED else mechanism
 
 
-def _amount(epsilon: float) -> str:
+def epsilon_text(epsilon: float) -> str:
     return "∞" if epsilon == math.inf else f"{epsilon:.3g}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...core.language import numerals, translate
-from ...core.text import listed
+from ...core.text import listed, ranges
 
 
 def setting_text(key: str, label: str, value: Any) -> str:
@@ -28,7 +28,7 @@ def setting_text(key: str, label: str, value: Any) -> str:
         case "schedule.clients", (client,):
             return translate("Only client {client}", client=str(client))
         case "schedule.clients", tuple():
-            return translate("Only clients {clients}", clients=_ranges(value))
+            return translate("Only clients {clients}", clients=ranges(value))
         case "attack.malicious", float() | tuple():
             return malicious_text(value)
         case "attack.malicious_count", int():
@@ -60,17 +60,10 @@ def malicious_text(who: int | float | tuple[int, ...]) -> str:
         return translate("{share:g}% malicious", share=100 * who)
     if len(who) == 1:
         return translate("malicious client {client}", client=str(who[0]))
-    return translate("malicious clients {clients}", clients=listed(map(str, who)) if len(who) < 4 else _ranges(who))
+    return translate("malicious clients {clients}", clients=listed(map(str, who)) if len(who) < 4 else ranges(who))
 
 
 def _numbers(value: Any) -> str:
     if isinstance(value, (tuple, list)):
         return ", ".join(f"({_numbers(item)})" if isinstance(item, (tuple, list)) else _numbers(item) for item in value)
     return numerals(f"{value:.6g}") if isinstance(value, float) else str(value)
-
-
-def _ranges(ids: tuple[int, ...]) -> str:
-    """IDs as "0–3, 5"."""
-    present = set(ids)
-    firsts, lasts = (sorted(i for i in present if i + step not in present) for step in (-1, 1))
-    return ", ".join(str(a) if a == b else f"{a}–{b}" for a, b in zip(firsts, lasts, strict=True))

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from ...core.text import ranges
 from ...drawing.html_table import Html, html_table, tag
 from ...drawing.latex import booktabs, latex
 from ...experiments.experiment import Experiment
@@ -189,7 +190,7 @@ class Leaderboard:
             text |= {metric.title: _cell(row, metric) for metric in self._columns}
             if self.challenge.cost:
                 text["Frontier"] = frontier
-            text["Tied with"] = _ranges([numbers[other] for other in tied])
+            text["Tied with"] = ranges([numbers[other] for other in tied])
             texts.append(text | {"Tuned": _tuned(row), "Trials": f"{row.trials}{EDGE * row.at_edge}"})
         return texts
 
@@ -227,13 +228,3 @@ def _tuned(row: Row) -> str:
         shown = ["–" if value is None else f"{value:g}" if isinstance(value, float) else str(value) for value in values]
         said.append(f"{name} {' / '.join(dict.fromkeys(shown))}")
     return ", ".join(said)
-
-
-def _ranges(numbers: Sequence[int]) -> str:
-    """
-    >>> _ranges([1, 2, 3, 5, 7, 8])
-    '1–3, 5, 7–8'
-    """
-    firsts = [n for n in numbers if n - 1 not in numbers]
-    lasts = [n for n in numbers if n + 1 not in numbers]
-    return ", ".join(str(a) if a == b else f"{a}–{b}" for a, b in zip(firsts, lasts, strict=True))
