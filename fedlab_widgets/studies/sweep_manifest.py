@@ -31,7 +31,6 @@ from .sweep_methods import METHOD
 from .sweep_record import ENDED, SELECTED, RunRecord
 from .sweep_results import INCOMPLETE, Sweep
 from .sweep_table import MARK, Names
-from .sweep_tuning import Choices
 
 MECHANISM = "_mechanism"   # a key of each row that `Sweep.data` leaves out
 
@@ -93,7 +92,7 @@ class Manifest(BaseModel):
                 "marks": (*combination.marks, *record.row["marks"]), "folder": f"{combination.folder}/seed-{seed}"}
 
     def results(self, path: Path, experiment: Experiment | None, rows: list[dict[str, Any]]) -> Sweep:
-        """The sweep of these rows, without the tuned values."""
+        """The sweep of these rows, with a column for each tuned path."""
         import pandas as pd
 
         place = {each.names: i for i, each in enumerate(self.combinations)}
@@ -109,6 +108,8 @@ class Manifest(BaseModel):
         marks = {name: listed([*its.values()]) for name, its in clauses.items()}
         data = pd.DataFrame([row | {"marks": "; ".join(row["marks"])} for row in rows])
         data = data.drop(columns=["warnings", ORIGIN, MECHANISM], errors="ignore")
+        for at, (setting, values) in enumerate(self.tuned.items() if rows else (), len(self.axes)):
+            data.insert(at, setting, [values[place[tuple(row[axis] for axis in self.axes)]] for row in rows])
         notes = (*(f"{MARK} {name} {mark}." for name, mark in marks.items()), *self.notes)
         automatic = differing_values({each.names: each.automatic for each in self.combinations if each.folder})
         mechanisms = {tuple(row[axis] for axis in self.axes): row[MECHANISM] for row in rows if row[MECHANISM]}
@@ -123,7 +124,8 @@ class Manifest(BaseModel):
                 text = f"{SELECTED_MODELS} {text}"
         return Sweep(experiment, self.axes, self.seeds, data if marks else data.drop(columns="marks", errors="ignore"),
                      path, self.metric, self.headlines, self.private, notes, marks=marks, shared=self.shared,
-                     titles=self.titles, text=text, warnings=self.warnings(rows), _automatic=automatic)
+                     titles=self.titles, text=text, warnings=self.warnings(rows), _automatic=automatic,
+                     trials=pd.DataFrame(self.trials) if self.trials else None)
 
     def warnings(self, rows: list[dict[str, Any]]) -> dict[str, tuple[str, ...]]:
         """Each distinct warning of these runs, with the combinations that gave it."""
@@ -137,23 +139,20 @@ class Manifest(BaseModel):
     def opened(self, path: Path, experiment: Experiment | None = None,
                required: Collection[tuple[Names, int]] | None = None) -> Sweep:
         """The sweep of the runs that have ended in a folder, with a note on the others, or on those `required`."""
-        import pandas as pd
-
         rows, missing = [], {}
         for each, seed in itertools.product(self.combinations, self.seeds):
             if not isinstance(found := _record_or_state(path, each, seed), str):
                 rows.append(self.row(each, seed, found))
             elif required is None or (each.names, seed) in required:
                 missing[each.names, seed] = found
-        sweep = self.results(path, experiment, rows)
+        restored = {"tuned": _with_tuples(self.tuned), "trials": _with_tuples(self.trials or {})}   # JSON has lists
+        sweep = self.model_copy(update=restored).results(path, experiment, rows)
         if missing:
             some = [f"{' with '.join(names)}, seed {seed} ({state})" for (names, seed), state in missing.items()]
             note = (f"{INCOMPLETE} {len(missing):,} of {len(rows) + len(missing):,} runs are missing and left out: "
                     f"{'; '.join(some[:3])}{'; and others' * (len(some) > 3)}.")
             sweep = replace(sweep, missing=missing, text="", notes=(note, *sweep.notes))
-        values = {name: dict(zip((each.names for each in self.combinations), column, strict=True))
-                  for name, column in _with_tuples(self.tuned).items()}
-        return Choices({}, values, pd.DataFrame(_with_tuples(self.trials)) if self.trials else None).added_to(sweep)
+        return sweep
 
 
 def _with_tuples(columns: dict[str, list[Any]]) -> dict[str, list[Any]]:

@@ -42,7 +42,6 @@ if TYPE_CHECKING:
     import pandas as pd
 
     from .sweep_grid import Grid
-    from .sweep_results import Sweep
 
 CANDIDATE, EDGE = "candidate", "†"
 FOLDER, TRIALS = "tuning", "tuning/trials"   # stored sweeps may have their trials directly in either
@@ -73,13 +72,6 @@ class Choices:
     def folder(self, names: Names) -> Names:
         """Each choice has its own folder inside the combination's, since a wider search may choose differently."""
         return self.best.get(names, ())[-1:]
-
-    def added_to(self, sweep: Sweep) -> Sweep:
-        """The results with the trials, and a column for each tuned path."""
-        for i, (path, chosen) in enumerate(self.values.items() if len(sweep.data) else (), len(sweep.axes)):
-            combinations = sweep.data[[*sweep.axes]].itertuples(index=False, name=None)
-            sweep.data.insert(i, path, [chosen.get(names) for names in combinations])
-        return replace(sweep, trials=self.trials)
 
 
 def tuned_paths(tune: Mapping[str, Any] | None) -> list[str]:
