@@ -171,10 +171,10 @@ def outputs_for(kind: str, shape: tuple[int, ...], floating: bool, highest: floa
     return {"width": max(round(highest) + 1, 2) if classes else max(math.prod(shape[:1]), 1), "channel_masks": channels}
 
 
-def unseen_classes(y: np.ndarray, test: np.ndarray, names: tuple[str, ...], argument: str = "test") -> list[str]:
+def unseen_classes(y: np.ndarray, test: np.ndarray, names: tuple[str, ...]) -> list[str]:
     """A note on classes that only the given test set has. Raises BadInput if it has no other: they are misspelt."""
     unseen = np.setdiff1d(y[test], y[~test])
-    problem = f"{argument} has labels that the training data lack: {', '.join(repr(names[i]) for i in unseen[:5])}."
+    problem = f"test has labels that the training data lack: {', '.join(repr(names[i]) for i in unseen[:5])}."
     if len(unseen) and np.isin(y[test], unseen).all():
         raise BadInput(f"{problem} Spell them as in training, for example {names[y[~test][0]]!r}.")
     return [f"{problem} The model cannot learn them."] if len(unseen) else []

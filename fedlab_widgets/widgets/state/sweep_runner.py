@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-import traceback
 from collections.abc import Iterator
 
 from ...core.errors import BadInput
@@ -37,7 +36,6 @@ class SweepRunner:
         self.now: tuple[Job, int] | None = None
         self.trained, self.share = 0, 0.0   # runs of this sitting, and how much of those at work is done
         self.problem = ""                   # what ended it, in words
-        self.details = ""                   # the traceback, for who asks
         self.thread: threading.Thread | None = None
         self._lock = threading.Lock()
         self._stop = self._train = False
@@ -92,7 +90,7 @@ class SweepRunner:
                 return True
             if self.phase in AT_WORK:
                 return False
-            self.phase, self._stop, self._train, self.problem, self.details = Phase.PREPARING, False, train, "", ""
+            self.phase, self._stop, self._train, self.problem = Phase.PREPARING, False, train, ""
             self.thread = threading.Thread(target=self._work, daemon=True, name="fedlab sweep")
             self.thread.start()
             return True
@@ -118,7 +116,6 @@ class SweepRunner:
                         self._turn(Phase.STOPPED)
                         return
         except Exception as error:   # noqa: BLE001  (nobody sees what a thread raises)
-            self.details = traceback.format_exc()
             self.problem = str(error) if isinstance(error, (BadInput, OSError)) else f"{type(error).__name__}: {error}"
             self._turn(Phase.FAILED)
 
