@@ -15,7 +15,7 @@ import numpy as np
 from ...core.data.headline import Headline
 from ...core.events import Branched, Evaluated, Event, Failed, RoundEnded, Started, Stopped, Warned
 from ...core.language import numerals, translate
-from ...core.spec.guarantee import OTHER_CLIENT
+from ...core.spec.guarantee import OTHER_CLIENT, epsilon_text
 from ...drawing.theme import ATOMS, LINES
 from ...experiments.experiment import Experiment
 from ...parts.evaluate.decomposition import Decomposition
@@ -219,7 +219,7 @@ class PlottedRun:
         text = translate(
             "ε = {epsilon} spent, δ = {delta} per {unit} ({mechanism})",
             mechanism=mechanism,
-            epsilon=_epsilon_text(guarantee.epsilon),
+            epsilon=numerals(epsilon_text(guarantee.epsilon)),
             delta=numerals(f"{guarantee.delta:.2g}").replace("e-0", "e-"),
             unit=translate(guarantee.unit),
         )
@@ -227,7 +227,7 @@ class PlottedRun:
             text = translate(
                 "{guarantee}; ε = {epsilon} against another client",
                 guarantee=text,
-                epsilon=_epsilon_text(epsilon_of_peer),
+                epsilon=numerals(epsilon_text(epsilon_of_peer)),
             )
         return text + caveats
 
@@ -346,10 +346,6 @@ class PlottedRun:
                 out[len(COLUMNS) :] = each[: self.lines]
             self.packed[number] = out
         return self.packed[number]
-
-
-def _epsilon_text(epsilon: float) -> str:
-    return "∞" if epsilon == math.inf else numerals(f"{epsilon:.3g}")
 
 
 def _number(value: Any) -> float:
