@@ -5,12 +5,12 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ...experiments.experiment import Experiment
 from ...parts.evaluate.accuracy import Accuracy
 from ...runs.report.headline_metric import PERSONAL
-from ...runs.run import Run
 from ..run_scores import run_scores, scored
 from ..sweep_grid import Grid
 from ..sweep_table import Names
@@ -36,11 +36,12 @@ class WorstCaseSearch(Search):
         return trial  # a challenge chooses the rounds that count
 
     def trained(self, trials: Grid, train: Train) -> Rows:
+        read = partial(run_scores, metrics=[PERSONAL])
         first = next(iter(self.candidates))[:-1]
         due = [trial for trial in self.candidates if trial[:-1] == first]
         rows: Rows = []
         while due:
-            rows += train([(trial, seed) for seed in trials.seeds for trial in due], _validation_score)
+            rows += train([(trial, seed) for seed in trials.seeds for trial in due], read)
             done = self._only(rows)
             table = Search.results(done, trials, rows)[1]
             leader = done._leader(table)
@@ -75,7 +76,3 @@ class WorstCaseSearch(Search):
             worst[trial[-1]] = min(merit, worst.get(trial[-1], merit))
         leader = max(worst, key=worst.__getitem__)
         return leader if math.isfinite(worst[leader][0]) else None
-
-
-def _validation_score(run: Run) -> dict[str, float]:
-    return run_scores(run, [PERSONAL])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from typing import Any
 
 from ....core.errors import BadInput
@@ -132,13 +133,9 @@ class Variation:
 
     def train(self, planner: Planner, patience: float, previous: Training | None) -> None:
         """Complete the curves after `previous` has stopped, unless that takes more than `patience` seconds."""
-
-        def plan(curve: CurveSweep, stop: Stop) -> None:
-            self._plan(curve, planner, stop)
-
         self.stop()
         current = [each for each in self.sweeps if not each.is_outdated]
-        self.training = Training(current, self.seeds, plan, patience, previous)
+        self.training = Training(current, self.seeds, partial(self._plan, planner), patience, previous)
 
     def stop(self) -> None:
         if self.training:
@@ -163,7 +160,7 @@ class Variation:
         middle = len(values) // 2
         return values[min(trained, key=lambda i: (values[i] == self.axis.reference, abs(i - middle)), default=0)]
 
-    def _plan(self, curve: CurveSweep, planner: Planner, stop: Stop) -> None:
+    def _plan(self, planner: Planner, curve: CurveSweep, stop: Stop) -> None:
         for name, e in () if curve.axis.key else curve.axis.values.items():
             if has_changed(e):
                 raise BadInput(translate("Your code has changed since “{name}” was trained.", name=name))
