@@ -185,6 +185,7 @@ def test_curves_are_named_after_what_they_trained(screen):
     s.lab.vary("Malicious", [0, 20.5], seeds=1)
     state = ended(s.lab)
     assert (state["curves"], state["values"]) == (["Median"], ["0", "20"])
+    s.set(aggregate="mean")
     s.lab.vary("method", ["krum", "trimmed-mean"], seeds=1)
     assert "Median" not in ended(s.lab)["curves"]
     s.set(aggregate="geometric_median")
