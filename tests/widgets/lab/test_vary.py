@@ -188,12 +188,12 @@ def test_curves_are_named_after_what_they_trained(screen):
     s.set(aggregate="mean")
     s.lab.vary("method", ["krum", "trimmed-mean"], seeds=1)
     assert "Median" not in ended(s.lab)["curves"]
-    s.set(aggregate="geometric_median")
+    s.set(method="fedprox")
     s.lab.vary("method")
     with pytest.raises(fl.BadInput, match="Method"):
         ended(s.lab)
     assert len(s.lab.board.curves["curves"]) == 1
-    s.set(aggregate="median")
+    s.set(method="fedavg", aggregate="median")
     s.send(op="vary", key="malicious")
     assert ended(s.lab)["cards"] == state["cards"]
 
