@@ -8,9 +8,10 @@ pytestmark = [pytest.mark.browser, pytest.mark.slow]
 CELL = """import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab.client_table import ClientTable
 from fedlab_widgets.widgets.form.form import Form
+from fedlab_widgets.widgets.state.settings.settings import Settings
 from fedlab_widgets.widgets.state.settings.first_screen import change_clients
 from fedlab_widgets.widgets.state.settings.partition_preview import Preview
-form = Form(fl.Experiment())
+form = Form(Settings(fl.Experiment()))
 table = ClientTable(lambda changes: change_clients(form.settings, changes))
 def follow(_=None, **how):
     table.show(form.experiment, Preview.of(form.experiment), **how)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
@@ -17,7 +16,6 @@ from ..kit import field_texts
 from ..kit.closing import close_all
 from ..kit.style import Names
 from ..state.settings.settings import Settings
-from ..state.settings.trial import USUAL
 from .fields import Field, Node
 from .form_state import SECTIONS, FormState
 
@@ -27,10 +25,13 @@ if TYPE_CHECKING:   # a lab opens with its form closed, and without the recipes 
 
 
 class Form(w.VBox):
-    """An experiment as a form. `experiment` is always a valid one; `problem` says what the last change lacks.
+    """A lab's settings as a form. `experiment` is always a valid one; `problem` says what the last change lacks.
 
-    >>> from fedlab_widgets.widgets.form.form import Form
-    >>> form = Form()
+    Args:
+        settings: Those that it shows and edits.
+        show: The paths of the only settings to show. Raises BadInput for one that is no setting.
+
+    >>> form = Form(Settings(Experiment()))
     >>> form.field("rounds").control.value = 0
     >>> form.experiment.rounds, form.problem[:25]
     (30, 'rounds = 0 is not allowed')
@@ -38,17 +39,13 @@ class Form(w.VBox):
 
     experiment = traitlets.Any()
     problem = traitlets.Unicode("")
-    upload = traitlets.Any()   # the panel for the user's file while it is open, if the form's owner shows it
+    upload = traitlets.Any()   # the panel for the user's file while it is open, which the lab shows
 
-    def __init__(self, experiment: Experiment | Settings | None = None, show: tuple[str, ...] = (),
-                 fixed: Mapping[str, Any] | None = None, **keys):
-        """With a lab's `Settings`, the lab has the search box, and shows the panel for a file."""
-        in_lab = isinstance(experiment, Settings)
-        self.settings = experiment if in_lab else Settings(experiment or USUAL, fixed)
-        self.host, self.only = FormState(self.settings), show
-        self._searches = not (in_lab or show)
-        self._on_upload = partial(self.set_trait, "upload") if in_lab else None
-        super().__init__(**keys)
+    def __init__(self, settings: Settings, show: tuple[str, ...] = ()):
+        self.settings, self.host, self.only = settings, FormState(settings), show
+        self._titles = {self._title(path): (path,) for path in show} or {
+            title: paths or self._rest() for title, paths in SECTIONS.items()}
+        super().__init__()
         self.add_class("fl-form")
         self.settings.observe(self._follow, "revision")
         self.settings.observe(self._follow_lock, "is_locked")
@@ -64,13 +61,9 @@ class Form(w.VBox):
         from .section import Section
         from .task_field import TaskField
 
-        makers = {"method": lambda: Method(self.host, self.choose_method), "fairness": lambda: Remedies(self.host),
-                  "task": lambda: TaskField(
-            self.host, "task", field_texts.label(Experiment, "task"), field_texts.of_field(Experiment, "task"),
-            self._on_upload)}
-        titles = {self._title(path): (path,) for path in self.only} or {
-            title: paths or self._rest() for title, paths in SECTIONS.items()}
-        made = {title: Section(self.host, title, paths, makers) for title, paths in titles.items()}
+        makers = {"method": Method, "fairness": Remedies,
+                  "task": partial(TaskField, on_upload=partial(self.set_trait, "upload"))}
+        made = {title: Section(self.host, title, paths, makers) for title, paths in self._titles.items()}
         for section in made.values():
             section.show()
             if self.only:
@@ -79,11 +72,8 @@ class Form(w.VBox):
 
     def unfold(self) -> None:
         """Put the lines into the page."""
-        from .search import Search
-
         if not self.children:
-            search = [Search(self.settings, self.reveal)] if self._searches else []
-            self.children = (*search, *(section.box for section in self.sections.values()), Names())
+            self.children = (*(section.box for section in self.sections.values()), Names())
 
     def _repr_mimebundle_(self, **kwargs):
         self.unfold()
@@ -122,11 +112,6 @@ class Form(w.VBox):
             if path.split(".")[0] in [p.split(".")[0] for p in section.paths] and not section.open:
                 section.toggle()
                 return
-
-    def check_shown(self) -> None:
-        """Raise BadInput if `show` has a path that is no setting."""
-        for path in self.only:
-            self._title(path)
 
     def _title(self, path: str) -> str:
         """What the line of a single setting is called. Raises BadInput for a path that an experiment has not."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import html
-from collections.abc import Callable
 from typing import Any
 
 import ipywidgets as w
@@ -37,8 +36,7 @@ def called(e: Experiment, path: str) -> str:
 class Method(Field):
     """The recipes as a menu; beneath it what the chosen one is for, and what was changed since."""
 
-    def __init__(self, host: FormState, chosen: Callable[[str], None]):
-        self.chosen = chosen
+    def __init__(self, host: FormState):
         super().__init__(host, "method", "method", field_texts.explain("method"), Kind(Menu, str, str))
         self.says = w.HTML(layout=host.wide).add_class("fl-says")
         self.box = w.VBox((self.row, self.says), layout=host.wide)
@@ -66,4 +64,4 @@ class Method(Field):
 
     def _typed(self, change: Any) -> None:
         if not self.host.quiet and change.new in BOOK:
-            self.chosen(change.new)
+            self.host.settings.choose_method(change.new)

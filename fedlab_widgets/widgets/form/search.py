@@ -26,7 +26,7 @@ from ...runs.preparation import ready
 from ..kit import field_texts
 from ..kit.explain import files
 from ..state.baselines import baselines_for
-from ..state.run_options import short_options
+from ..state.run_options import RunOptions, short_options
 from ..state.settings.advice import more_clients
 from ..state.settings.menu_words import in_menu_words
 from ..state.settings.settings import Settings
@@ -34,7 +34,6 @@ from ..state.settings.settings import Settings
 if TYPE_CHECKING:
     from ...experiments.wishes.search import Hit
     from ...experiments.wishes.wish import Change, Wish
-    from ..state.run_options import RunOptions
     from ..state.settings.derivation import Choices
 
 REQUEST = "request"   # the key of the row that applies the text as a request
@@ -49,7 +48,7 @@ class Search(anywidget.AnyWidget):
         reveal: Called with the path of a setting, or the name of a plot, that the user picked.
         options: The lab's, for requests such as "train on the GPU" and "compare with centralised training".
 
-    >>> box = Search(Settings(Experiment()), print)
+    >>> box = Search(Settings(Experiment()), print, RunOptions())
     >>> box.ask("20 clients, Krum, central DP")
     >>> box.choices[0]
     'Keep Krum, use DP-SGD'
@@ -65,7 +64,7 @@ class Search(anywidget.AnyWidget):
     choices: traitlets.List = traitlets.List().tag(sync=True)   # the labels of the reply's buttons
     undoable = traitlets.Bool(False).tag(sync=True)
 
-    def __init__(self, settings: Settings, reveal: Callable[[str], Any], options: RunOptions | None = None) -> None:
+    def __init__(self, settings: Settings, reveal: Callable[[str], Any], options: RunOptions) -> None:
         super().__init__(sentences=for_the_page())
         self.settings, self.reveal, self.options, self.language = settings, reveal, options, language()
         self.thread: Thread | None = None
@@ -157,9 +156,9 @@ class Search(anywidget.AnyWidget):
         self._check_unlocked()
         choices, device, baseline = self._before
         self.settings.restore(choices)
-        if self.options and device is not None:
+        if device is not None:
             self.options.device = device
-        if self.options and baseline in self._baselines():
+        if baseline in self._baselines():
             self.options.baseline = baseline
         return ""
 
@@ -219,10 +218,6 @@ class Search(anywidget.AnyWidget):
         """Choose a device. Returns the one before and the change as HTML, or (None, "") with a note on why not."""
         if wanted is None:
             return None, ""
-        if self.options is None:
-            notes.append(translate("The device is not one of these settings. Pass device=\"{device}\" to the run.",
-                                   device=wanted))
-            return None, ""
         offered = [value for _, value in short_options()]
         fitting = [value for value in offered if value == wanted
                    or wanted == "cuda" and value not in ("auto", "cpu", "cluster")]
@@ -233,7 +228,7 @@ class Search(anywidget.AnyWidget):
         return before, _change(translate_label("Device"), str(before), fitting[0])
 
     def _baselines(self) -> dict[str, str]:
-        labels = {"": "Previous run"} | baselines_for(self.settings.experiment) if self.options else {}
+        labels = {"": "Previous run"} | baselines_for(self.settings.experiment)
         return {key: translate(label) for key, label in labels.items()}
 
     def _compare_with(self, wanted: str | None, notes: list[str]) -> tuple[str | None, str]:
@@ -241,7 +236,7 @@ class Search(anywidget.AnyWidget):
         if wanted is None:
             return None, ""
         offered = self._baselines()
-        if self.options is None or wanted not in offered:
+        if wanted not in offered:
             notes.append(translate("That baseline is not available for these settings."))
             return None, ""
         before, self.options.baseline = self.options.baseline, wanted
@@ -276,7 +271,7 @@ class Search(anywidget.AnyWidget):
         self.settings.last = "method"   # which the lab offers to demonstrate
         self.settings.choose_method(name)
         is_waiting = self.settings.held_at("method") == name   # the lab offers ways out, and the demonstration
-        if self.settings.experiment.name != name and not (is_waiting and self.options):
+        if self.settings.experiment.name != name and not is_waiting:
             raise BadInput(self.settings.problem)
         self._before, self.undoable = (choices, None, None), self.settings.experiment != before
         way_out = translate("It does not fit the present settings. Show me where this matters replaces them.")

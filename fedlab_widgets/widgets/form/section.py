@@ -34,7 +34,7 @@ NONE = {"privatise": "none", "attack": "none, all clients are honest", "fairness
 class Section:
     """One line of the form. Its fields are made when it is first opened."""
 
-    def __init__(self, host: FormState, title: str, paths: tuple[str, ...], makers: Mapping[str, Callable[[], Node]]):
+    def __init__(self, host: FormState, title: str, paths: tuple[str, ...], makers: Mapping[str, Callable[..., Node]]):
         self.host, self.title, self.paths, self.makers, self.nodes = host, title, paths, makers, list[Node]()
         self.button = w.Button(layout=host.wide, style=host.plain).add_class("fl-section")
         self.button.on_click(lambda _: self.toggle())
@@ -60,7 +60,7 @@ class Section:
 
     def _node(self, path: str) -> Node:
         if path in self.makers:
-            return self.makers[path]()
+            return self.makers[path](self.host)
         if path.endswith(".*"):
             return Body(self.host, path[:-2], empty="This dataset has no settings.")
         *steps, name = path.split(".")

@@ -29,13 +29,14 @@ from .menu_choices import told
 class TaskField(PartField):
     """A dropdown of data sets. Until a file is loaded or a download is complete, the experiment keeps its data."""
 
-    def __init__(self, host, path, name, word, on_upload=None):
-        """on_upload, if given, is called with the panel for a file while that is open, and else with None."""
+    def __init__(self, host, on_upload):
+        """on_upload is called with the panel for a file while that is open, and else with None."""
         self.panel, self._on_upload = None, on_upload
         self.download: DownloadPanel | None = None
         self._from_file: Task | None = None
         self._dealt: tuple = (None, None, "")   # the data and the partition that they had to have, and why
-        super().__init__(host, path, name, word, Task, empty=False, bare=True)
+        name, word = field_texts.label(Experiment, "task"), field_texts.of_field(Experiment, "task")
+        super().__init__(host, "task", name, word, Task, empty=False, bare=True)
         host.settings.complete_input = self.apply_pending
 
     @property
@@ -157,11 +158,8 @@ class TaskField(PartField):
             self.download = None
         if self.download is None and missing is not None:
             self.download = DownloadPanel(missing, self._downloaded)
-        panel = self.panel if self._opened else self.download
-        if self._on_upload:
-            self._on_upload(self.panel if self._opened else None)
-            panel = self.download
-        self.box.children = (self.row, self.says, *(() if panel is None else (panel,)))
+        self._on_upload(self.panel if self._opened else None)
+        self.box.children = (self.row, self.says, *(() if self.download is None else (self.download,)))
 
 
 def _about(task: Arrays) -> str:

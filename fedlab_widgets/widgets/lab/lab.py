@@ -154,7 +154,6 @@ class Lab(w.VBox):
         start = experiment or (old.experiment if old is not None else Experiment())
         settings = Settings(start.changed(**fixed) if fixed else start, fixed)
         self.form = Form(settings, tuple(show or ()))
-        self.form.check_shown()
         options = RunOptions(device, executor)
         identities = open_labs.identities(name)
         self._state = state = LabState(settings, options, out, live, old._hand_over(out) if old is not None else None)

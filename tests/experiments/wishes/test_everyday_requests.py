@@ -4,6 +4,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.form.search import Search
+from fedlab_widgets.widgets.state.run_options import RunOptions
 from fedlab_widgets.widgets.state.settings.settings import Settings
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:Check the result of the request")]
@@ -84,5 +85,5 @@ def test_dp_sgd_keeps_the_data_and_the_optimiser_settings_and_its_recipe_does_no
 def test_f_follows_in_the_lab_unless_it_was_chosen(requests, f):
     settings = Settings(DEFAULT)
     for text in requests:
-        Search(settings, print).ask(text)
+        Search(settings, print, RunOptions()).ask(text)
     assert settings.experiment.aggregate.f == f

@@ -11,6 +11,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.wishes import local_model
 from fedlab_widgets.widgets.form.search import Search
+from fedlab_widgets.widgets.state.run_options import RunOptions
 from fedlab_widgets.widgets.state.settings.settings import Settings
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:Check the result of the request")]
@@ -161,7 +162,7 @@ def test_a_query_string_is_kept_and_not_shown(endpoint, path):
 
 def test_the_form_stays_as_it_was(endpoint):
     endpoint.says = "<b>bananas"
-    line = Search(Settings(fl.Experiment()), print)
+    line = Search(Settings(fl.Experiment()), print, RunOptions())
     line.ask(WISH)
     assert line.settings.experiment == fl.Experiment() and "Nothing changed" in line.said and "&lt;b&gt;" in line.said
 

@@ -15,6 +15,7 @@ from fedlab_widgets.cli import _status
 from fedlab_widgets.experiments.paths import differences, value_at
 from fedlab_widgets.experiments.wishes import language_model
 from fedlab_widgets.widgets.form.search import Search
+from fedlab_widgets.widgets.state.run_options import RunOptions
 from fedlab_widgets.widgets.state.settings.settings import Settings
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:Check the result of the request")]
@@ -173,7 +174,7 @@ def test_neither_a_language_model_nor_another_choice_replaces_the_data(monkeypat
 
 def test_the_labs_box_asks_before_it_replaces_the_data():
     own = starts()["own"].changed(partition=fl.IID(clients=3))
-    box = Search(Settings(own), print)
+    box = Search(Settings(own), print, RunOptions())
     for text in ("predict heart disease", "only adults", "digits"):   # Enter takes a search result for some
         box.submit(text)
         assert box.settings.experiment == own and len(box.choices) == 1

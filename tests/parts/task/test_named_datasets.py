@@ -16,7 +16,8 @@ from fedlab_widgets.core.errors import DiskProblem
 from fedlab_widgets.parts.task.benchmarks import downloadable
 from fedlab_widgets.parts.task.benchmarks.downloadable import Downloadable, DownloadError, NotDownloaded
 from fedlab_widgets.readers.images.leaf_json import CHARACTERS, VOCABULARY
-from fedlab_widgets.widgets.form.form import Form
+
+from ...widgets.form.driving import form_of
 
 NAMED = [cls for cls in fl.catalogue("task").values() if issubclass(cls, Downloadable)]
 NAMES = ["zebra", "ant", "mole"]   # not in alphabetical order
@@ -228,7 +229,7 @@ def test_the_command_downloads_and_lists(publish, refused, capsys):
 
 def test_the_menu_asks_first_and_uses_the_dataset_afterwards(hub, publish):
     publish(fl.FEMNIST)
-    form = Form(show=("task",))
+    form = form_of(show=("task",))
     field = form.field("task")
     field.control.value = "femnist"
     panel = field.download
@@ -250,7 +251,7 @@ def test_the_menu_asks_first_and_uses_the_dataset_afterwards(hub, publish):
 
 def test_a_form_given_a_missing_dataset_offers_it_and_keeps_its_fields(publish):
     publish(fl.FEMNIST)
-    form, changes = Form(fl.Experiment(task=fl.FEMNIST(writers=2)), show=("task",)), []
+    form, changes = form_of(fl.Experiment(task=fl.FEMNIST(writers=2)), show=("task",)), []
     panel = form.field("task").download
     form.settings.observe(changes.append, "revision")
     panel.button.click()

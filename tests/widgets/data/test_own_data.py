@@ -11,10 +11,11 @@ from fedlab_widgets.parts.task.arrays import rows_of
 from fedlab_widgets.readers.tables.frame_columns import values_of
 from fedlab_widgets.widgets.data import data_html, guess_columns
 from fedlab_widgets.widgets.data.own_data import YourFile
-from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.kit.field_types import NOTHING
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
 from tests.widgets.data.test_client_files import upload
+
+from ..form.driving import form_of
 
 pytestmark = pytest.mark.slow
 
@@ -162,7 +163,7 @@ def test_what_looks_like_an_id():
 
 @pytest.fixture
 def form():
-    return Form(fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(clients=4)))
+    return form_of(fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(clients=4)))
 
 
 def choose(form, label):
@@ -175,21 +176,21 @@ def test_the_form_offers_your_file_and_opens_the_panel(form):
     offered = [name for name, _ in field.control.options]
     assert offered[-1] == "Your file…" and {"adult", "digits", "mnist"} < {value for _, value in field.control.options}
     choose(form, "Your file…")
-    assert field.panel in field.box.children and form.experiment.task == fl.Digits() and form.problem == ""
+    assert form.upload is field.panel and form.experiment.task == fl.Digits() and form.problem == ""
     form.field("rounds").control.value = 7   # the panel stays open while other things change
-    assert field.control.label == "Your file…" and field.panel in field.box.children
+    assert field.control.label == "Your file…" and form.upload is field.panel
     sent(field.panel, "people.csv", CSV)
     field.panel.button.click()
     field.panel.status.thread.join(20)
     assert form.experiment.task.title == "people.csv" and form.experiment.partition == fl.Natural()
     assert sorted(name for name, _ in field.control.options) == sorted([*offered, "people.csv"])
-    assert field.control.label == "people.csv" and field.panel not in field.box.children
+    assert field.control.label == "people.csv" and form.upload is None
     assert "Your data. 60 rows were read and 60 are used." in field.says.value
     assert "Clients are numbered: 0 A, 1 B, 2 C." in field.says.value
     assert form.sections["Fairness"].button.description == "Fairness: no mitigation"
     choose(form, "Your file…")
     choose(form, "people.csv")   # back, with nothing changed
-    assert form.experiment.task.title == "people.csv" and field.panel not in field.box.children
+    assert form.experiment.task.title == "people.csv" and form.upload is None
     choose(form, "digits")
     assert form.experiment.task == fl.Digits()
     choose(form, "people.csv")

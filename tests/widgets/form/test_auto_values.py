@@ -3,15 +3,16 @@
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.state.settings.first_screen import choose
+
+from .driving import form_of
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(params=["fedavg", "fedntd"])  # the second holds its optimiser
 def form(request):
-    made = Form(fl.Experiment(task=fl.Digits()).changed(method=request.param))
+    made = form_of(fl.Experiment(task=fl.Digits()).changed(method=request.param))
     yield made
     made.close()
 
@@ -38,7 +39,7 @@ def test_the_box_returns_a_typed_value_to_automatic(form, private, name, typed):
 @pytest.mark.parametrize("optimiser", [fl.SGD().private(), fl.Adam().private(), fl.Adam()], ids=repr)
 def test_automatic_steps_become_the_automatic_epochs(optimiser):
     e = fl.Experiment(task=fl.Digits(), local=optimiser)
-    form = Form(e.changed(**{"local.steps": 5}))
+    form = form_of(e.changed(**{"local.steps": 5}))
     form.field("local.steps").auto.value = True
     assert form.experiment == e
     form.close()

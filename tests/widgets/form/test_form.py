@@ -17,10 +17,10 @@ from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.supplied import hidden_fields
 from fedlab_widgets.parts.task.benchmarks.downloadable import Downloadable
 from fedlab_widgets.widgets.form.fields import Field, PartList
-from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.form_state import SECTIONS
 from fedlab_widgets.widgets.kit import field_texts
 
+from .driving import form_of
 from .recipes import VARIED
 
 pytestmark = pytest.mark.slow
@@ -29,7 +29,7 @@ pytestmark = pytest.mark.slow
 @pytest.fixture(scope="module")
 def made():
     """One form for all tests: its 500 widgets take longer to make than most tests to run."""
-    form = Form()
+    form = form_of()
     form.fields()
     return form
 
@@ -113,7 +113,7 @@ def test_every_field_of_an_experiment_has_a_control(form):
 
 
 def test_on_opening_there_are_lines_and_no_field():
-    form = Form()
+    form = form_of()
     assert form.children == () and "sections" not in vars(form)   # nobody has looked
     form.unfold()
     lines = [c.description for c in walk(form) if isinstance(c, w.Button)]
@@ -158,7 +158,7 @@ def test_every_part_can_be_chosen(form, slot, name):
 
 
 def test_every_control_in_the_page_belongs_to_a_field():
-    form = Form()
+    form = form_of()
     form.unfold()
     for section in form.sections.values():
         section.button.click()
@@ -288,14 +288,14 @@ def test_what_is_set_stays_where_it_still_has_a_meaning(form):
 
 
 def test_a_lesson_shows_what_it_needs_and_keeps_the_rest(refused):
-    form = Form(fl.Experiment(rounds=20), show=("partition", "local.lr"), fixed={"rounds": 20})
+    form = form_of(fl.Experiment(rounds=20), show=("partition", "local.lr"), fixed={"rounds": 20})
     form.unfold()
     titles = [c.description.split(":")[0] for c in walk(form) if "fl-section" in classes(c)]
     assert titles == ["Partition", "Learning rate"]
     typed(form, "partition", "iid")
     form.submit({"rounds": 5})
     assert form.experiment.rounds == 20 and form.experiment.partition == fl.IID()
-    refused(lambda: Form(show=("aggregator",)).unfold(), "aggregator", "not a setting of an experiment")
+    refused(lambda: form_of(show=("aggregator",)).unfold(), "aggregator", "not a setting of an experiment")
 
 
 def test_lists_of_parts_grow_and_shrink(form):
@@ -483,7 +483,7 @@ def test_lock_disables_every_control_and_unlock_frees_it(form):
 
 
 def test_closed_sections_cost_nothing_and_old_fields_are_closed():
-    form = Form()
+    form = form_of()
     assert not any(section.nodes for section in form.sections.values())
     old = form.field("partition.skew").control
     typed(form, "partition", "iid")
@@ -494,7 +494,7 @@ def test_closed_sections_cost_nothing_and_old_fields_are_closed():
     (("scaffold", "dp-fedavg", "vertical"), 1), pytest.param(BOOK, 17, marks=pytest.mark.release)])
 def test_no_method_leaves_a_setting_behind(recipes, step):
     own, names = fl.Experiment().changed(**{"partition.clients": 50, "local.lr": 0.07}), [*filter(is_method, recipes)]
-    form = Form(own)
+    form = form_of(own)
     for pair in zip(names, names[step:] + names[:step], strict=True):
         for name in (*pair, "fedavg"):
             form.choose_method(name)

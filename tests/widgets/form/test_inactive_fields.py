@@ -6,9 +6,10 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.no_effect import ineffective
-from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.state.settings.choices import Choice
 from fedlab_widgets.widgets.state.settings.client_roles import client_count
+
+from .driving import form_of
 
 START = fl.Experiment(task=fl.TwoGaussians(rows=400), partition=fl.IID(clients=6))
 TYPED = {
@@ -62,7 +63,7 @@ def refusals(form):
 
 
 def test_a_field_follows_its_switch_and_its_value_returns():
-    form = Form(START)
+    form = form_of(START)
     assert not TYPED.keys() & visible(form).keys()
     enter(form.field("local.schedule"), "exponential")
     enter(visible(form)["local.lr_decay"], 0.5)
@@ -73,7 +74,7 @@ def test_a_field_follows_its_switch_and_its_value_returns():
 
 
 def test_a_value_that_was_typed_in_vain_is_shown_and_refused():
-    form = Form(START.changed(local__lr_decay=0.5))
+    form = form_of(START.changed(local__lr_decay=0.5))
     assert "local.lr_decay" in visible(form) and refusals(form) == ["local.lr_decay"]
     form.show(START)
     enter(form.field("schedule.sampler"), "uniform_sampler")
@@ -84,7 +85,7 @@ def test_a_value_that_was_typed_in_vain_is_shown_and_refused():
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 6))])
 def test_no_walk_through_the_choices_ends_in_a_refusal(seed):
-    form, rng, steps = Form(START), random.Random(seed), []
+    form, rng, steps = form_of(START), random.Random(seed), []
     for _ in range(40):
         fields = visible(form)
         for path in sorted(TYPED.keys() & fields.keys()):

@@ -8,7 +8,6 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import catalogue
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
 from fedlab_widgets.experiments.recipes.book import enter
-from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.form_state import FormState
 from fedlab_widgets.widgets.form.menu_choices import ChoiceCheck, refusals
 from fedlab_widgets.widgets.kit import field_texts
@@ -18,6 +17,7 @@ from fedlab_widgets.widgets.state.settings.menu_groups import grouped, when
 from fedlab_widgets.widgets.state.settings.settings import Settings
 from fedlab_widgets.widgets.state.settings.trial import TRAINING
 
+from .driving import form_of
 from .recipes import VARIED
 
 pytestmark = pytest.mark.slow
@@ -78,7 +78,7 @@ def test_a_recipe_of_ones_own_has_no_group_and_one_entered_again_keeps_its():
         mine, again = (enter(name, "from a cell", "ours", rounds=3) for name in ("mine", "fedavg"))
         assert (mine.tag, again.tag) == ("", "basics")
         assert fl.recipe("fedavg").rounds == 3 and [*BOOK][0] == "fedavg" and [*BOOK][-1] == "mine"
-        menu = Form().field("method").control
+        menu = form_of().field("method").control
         assert dict(zip((name for _, name in menu.options), menu.groups, strict=True))["mine"] == "Your own"
     finally:
         BOOK.pop("mine", None)
@@ -109,7 +109,7 @@ def test_a_part_of_ones_own_stands_among_others_or_where_its_tag_says():
 
 
 def test_a_visit_finds_what_is_off_and_why_and_a_change_discards_it():
-    form = Form(fl.recipe("dp-fedavg"))
+    form = form_of(fl.recipe("dp-fedavg"))
     leaf = form.field("aggregate")
     assert leaf.control.marks is None and "<details" not in leaf.says.value   # nobody knows yet, and nobody asked
     visit(form, "aggregate", by="pointer")
@@ -131,7 +131,7 @@ def test_a_visit_finds_what_is_off_and_why_and_a_change_discards_it():
 
 
 def test_what_a_recipe_knows_how_to_make_fit_can_be_chosen():
-    form = Form()
+    form = form_of()
     marks = marks_of(form, "privatise")
     assert set(marks) == {"distributed_dp", "limited_domain"}   # central DP brings its mean
     assert not any(mark["off"] for mark in marks.values())
@@ -145,18 +145,18 @@ def test_what_fits_with_a_change_that_waits_is_free():
     def mark(form, name):
         return ChoiceCheck(form.host, "aggregate")({name: name})[name]
 
-    form = Form(fl.Experiment(fairness="fair_weights"))
+    form = form_of(fl.Experiment(fairness="fair_weights"))
     assert mark(form, "krum").note == "not with FairFed"
     form.host.submit("fairness", ["reweigh", "reweigh"])   # waits: the same part twice
     assert form.problem and mark(form, "krum").off
-    form = Form(fl.recipe("dp-fedavg"))
+    form = form_of(fl.recipe("dp-fedavg"))
     assert mark(form, "median").off
     form.host.waiting["privatise"] = {"privatise": None}, "as if something still spoke against it"
     assert form.host.refused("aggregate", "median") == ""
 
 
 def test_a_list_says_what_is_in_it_already_and_what_the_choice_would_do():
-    form = Form(fl.Experiment(local=fl.SGD(correct=(fl.Proximal(mu=0.1),))))
+    form = form_of(fl.Experiment(local=fl.SGD(correct=(fl.Proximal(mu=0.1),))))
     leaf = form.field("local.correct")
     assert marks_of(form, "local.correct")["proximal"] == {
         "note": "already in the list", "off": True,

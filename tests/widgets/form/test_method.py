@@ -11,9 +11,9 @@ from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.supplied import supplied_in
 from fedlab_widgets.experiments.wishes.settings import Settings
 from fedlab_widgets.studies.sweep_methods import changed
-from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
 
+from .driving import form_of
 from .recipes import VARIED
 
 pytestmark = pytest.mark.slow
@@ -23,7 +23,7 @@ ONE_ATTACKER = next(quick.experiment for quick in STARTS if quick.experiment.att
 
 
 def picked(start, *names):
-    form = Form(start)
+    form = form_of(start)
     for name in names:
         form.choose_method(name)
     form.close()
@@ -81,7 +81,7 @@ def test_a_defence_is_tried_in_the_setting_of_the_attack():
 
 
 def test_privacy_goes_with_the_entry_that_brought_it_unless_it_was_edited():
-    form = Form()
+    form = form_of()
     form.choose_method("dp-fedavg")
     form.submit({"privatise.clip": 2.0})
     form.choose_method("fedadam")
@@ -115,7 +115,7 @@ def test_another_method_replaces_the_users_training_and_keeps_their_aggregator(o
     ("task", "<my> data", "digits"), ("net", "Linear", "mlp"), ("partition", "Your indices", "iid"),
     ("local", "train", "sgd"), ("aggregate", "rule", "median")])
 def test_menus_list_objects_by_name_and_lead_back_to_them(own, slot, label, other):
-    form = Form(own)
+    form = form_of(own)
     menu = form.field(slot).control
     assert menu.label == label
     assert not {"torch module", "training function", "aggregation function", "datasets"} & dict(menu.options).keys()

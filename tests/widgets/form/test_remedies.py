@@ -6,7 +6,10 @@ from pydantic import Field
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import _CATALOGUE, WATCHERS
 from fedlab_widgets.experiments.remedies import remedies, taken_out
-from fedlab_widgets.widgets.form.form import Form
+from fedlab_widgets.widgets.form.search import Search
+from fedlab_widgets.widgets.state.run_options import RunOptions
+
+from .driving import form_of
 
 pytestmark = pytest.mark.slow
 
@@ -29,7 +32,7 @@ def evener():
 
 @pytest.fixture
 def form(evener):
-    return Form()
+    return form_of()
 
 
 def typed(form, path, value):
@@ -139,9 +142,9 @@ def test_what_does_not_fit_is_off_and_a_refused_choice_says_why(form):
 
 
 def test_search_sets_a_remedy_of_any_kind(form):
-    form.unfold()
-    form.children[0].choose("fairness/reweigh")
-    assert "<b>Reweighing</b>" in form.children[0].said
+    box = Search(form.settings, form.reveal, RunOptions())
+    box.choose("fairness/reweigh")
+    assert "<b>Reweighing</b>" in box.said
     assert form.experiment.fairness == (fl.Reweigh(),) and form.field("fairness|between").control.value == "groups"
 
 

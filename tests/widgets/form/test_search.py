@@ -3,9 +3,10 @@
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.search import Search
 from fedlab_widgets.widgets.state.run_options import RunOptions
+
+from .driving import form_of
 
 pytestmark = pytest.mark.slow
 SMALL = fl.Experiment(task=fl.Points(rows=400), partition=fl.IID(clients=8), net=fl.Logistic())
@@ -14,7 +15,7 @@ SMALL = fl.Experiment(task=fl.Points(rows=400), partition=fl.IID(clients=8), net
 @pytest.fixture
 def box(monkeypatch):
     monkeypatch.delenv("FEDLAB_LLM", raising=False)
-    revealed, form = [], Form(SMALL)
+    revealed, form = [], form_of(SMALL)
     made = Search(form.settings, revealed.append, RunOptions())
     made.revealed, made.form = revealed, form
     yield made

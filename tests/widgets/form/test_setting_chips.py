@@ -12,13 +12,13 @@ from fedlab_widgets.experiments.methods.recipes import is_method
 from fedlab_widgets.experiments.paths import has_path
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.scenarios import experiments_of
-from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.state.settings.first_screen import choose
 from fedlab_widgets.widgets.state.settings.main_controls import controls
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
 from fedlab_widgets.widgets.state.settings.setting_chips import chips, without
 from tests.entries import featured
 
+from .driving import form_of
 from .recipes import VARIED
 
 pytestmark = pytest.mark.slow
@@ -39,7 +39,7 @@ def screen(e):
 
 @pytest.fixture
 def form():
-    form = Form()
+    form = form_of()
     yield form
     form.close()
 

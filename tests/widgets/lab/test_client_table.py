@@ -10,11 +10,12 @@ import fedlab_widgets as fl
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import liars, prepare
 from fedlab_widgets.parts.schedule.base import Schedule
-from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.lab.client_table import MOST, ClientTable
 from fedlab_widgets.widgets.state.settings.client_roles import MAX_IDS as NAMED
 from fedlab_widgets.widgets.state.settings.first_screen import change_clients
 from fedlab_widgets.widgets.state.settings.partition_preview import Preview, apart
+
+from ..form.driving import form_of
 
 pytestmark = pytest.mark.slow
 
@@ -25,7 +26,7 @@ class Wired:
     """A form and a table that follow each other, as in the lab."""
 
     def __init__(self, e=DIGITS, **how):
-        self.form, self.how, self.asked = Form(e), how, []
+        self.form, self.how, self.asked = form_of(e), how, []
         self.table = ClientTable(self.change)
         self.form.observe(self.follow, "experiment")
         self.follow()
