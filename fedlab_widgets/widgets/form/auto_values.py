@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import ipywidgets as w
 
 from ...core.language import translate
@@ -14,12 +12,7 @@ from .form_state import FormState
 
 def auto_checkbox(host: FormState, path: str, name: str) -> w.Checkbox:
     """The box beside a field that accepts "auto". Clearing it fixes the current number."""
-
-    def toggled(change: Any) -> None:
-        if not host.quiet:
-            host.submit(path, AUTO if change.new else value_at(host.experiment, path))
-
     tooltip = translate("{setting}: set automatically", setting=name)
     box = w.Checkbox(description=AUTO, tooltip=tooltip, indent=False, layout=host.narrow)
-    box.observe(toggled, "value")
+    host.on_edit(box, lambda is_auto: host.submit(path, AUTO if is_auto else value_at(host.experiment, path)))
     return box.add_class("fl-auto")

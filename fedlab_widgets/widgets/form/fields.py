@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import html
 import typing
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
@@ -35,7 +35,7 @@ from ..state.settings.menu_words import in_menu_words
 from ..state.settings.user_code import menu_key
 from .auto_values import auto_checkbox
 from .form_state import FormState
-from .menu_choices import ChoiceCheck, plain, refusals, told
+from .menu_choices import choice_marks, plain, refusals, status, told
 
 
 class Node:
@@ -75,13 +75,13 @@ class Node:
 
 
 class Field(Node):
-    """One control, whose label explains itself; what is wrong stands beneath it."""
+    """One control, whose label explains itself. What is wrong stands beneath it, and so may nodes of its own."""
 
     def __init__(self, host, path: str, name: str, word: field_texts.Word, kind: Kind, scale: Scale | None = None,
                  accepts_auto: bool = False):
         self.host, self.path, self.kind, self.word, self.scale = host, path, kind, word, scale
         self.control = explained(kind.make(description=name, style=host.style, layout=host.wide), word, name=name)
-        self.control.observe(self._typed, "value")
+        host.on_edit(self.control, self._typed)
         self.slider = self._slider(name) if scale else None
         self.auto = auto_checkbox(host, path, name) if accepts_auto else None
         self.wrong = self.advice = None
@@ -90,6 +90,7 @@ class Field(Node):
 
     def leaves(self):
         yield self
+        yield from super().leaves()
 
     def show(self, value):
         if self.path not in self.host.waiting:   # what was typed stays until it is right
@@ -102,6 +103,7 @@ class Field(Node):
             self.auto.value = is_auto and self.path not in self.host.waiting
 
     def mark(self, problems):
+        super().mark(problems)
         text = in_menu_words(problems.get(self.path, ""), self.host.experiment)
         (self.row.add_class if text else self.row.remove_class)("fl-bad")
         held = self.wrong.value if self.wrong else ""
@@ -112,24 +114,21 @@ class Field(Node):
         self._arrange()
 
     def lock(self, locked):
-        self.control.disabled = locked
-        if self.slider:
-            self.slider.disabled = locked
-        if self.auto:
-            self.auto.disabled = locked
+        super().lock(locked)
+        for control in filter(None, (self.control, self.slider, self.auto)):
+            control.disabled = locked
 
-    def _typed(self, change) -> None:
-        if not self.host.quiet:
-            self.host.submit(self.path, self.kind.read(change.new))
+    def _typed(self, value) -> None:
+        self.host.submit(self.path, self.kind.read(value))
 
     def _slider(self, name: str) -> Slider:
         slider = Slider(label=name + ", slider", layout=self.host.wide).add_class("fl-slider")
-        slider.observe(self._dragged, "position")
+        self.host.on_edit(slider, lambda at: self.host.submit(self.path, self.scale.number(at)), "position")
         return slider
 
-    def _dragged(self, change) -> None:
-        if not self.host.quiet:
-            self.host.submit(self.path, self.scale.number(change.new))
+    def _fold(self, *beneath: w.Widget) -> None:
+        """The row on top, the rest under it."""
+        self.box = w.VBox((self.row, *beneath), layout=self.host.wide).add_class("fl-slot")
 
     def _slide(self, value: float) -> None:
         """Follow the number; but where the handle stands for it already leave it, or it jumps under the pointer."""
@@ -177,27 +176,7 @@ class Body(Node):
         close_all(old, keep=self.host)
 
 
-class Folded(Field):
-    """A field with nodes of its own beneath its row."""
-
-    def _fold(self, *beneath: w.Widget) -> None:
-        """The row on top, the rest under it."""
-        self.box = w.VBox((self.row, *beneath), layout=self.host.wide).add_class("fl-slot")
-
-    def leaves(self):
-        yield self
-        yield from Node.leaves(self)
-
-    def mark(self, problems):
-        super().mark(problems)
-        Node.mark(self, problems)
-
-    def lock(self, locked):
-        super().lock(locked)
-        Node.lock(self, locked)
-
-
-class SlotField(Folded):
+class SlotField(Field):
     """A menu of a slot's parts. Beneath it stand what the chosen one does, and why others cannot be chosen now.
 
     To know that, every choice is tried: when somebody comes to the menu, and not with every change of the experiment.
@@ -207,19 +186,22 @@ class SlotField(Folded):
 
     def __init__(self, host: FormState, path: str, name: str, word: field_texts.Word, base: type[Part], kind: Kind):
         self.base = base
-        self.check: Callable[[Mapping[str, Any]], dict[str, Mark]] = ChoiceCheck(host, path)
         self.marks: dict[str, Mark] | None = None   # None until the choices were tried on the experiment as it stands
         self.told = ""                              # what the chosen part does, as HTML
         super().__init__(host, path, name, word, kind)
         self.says = w.HTML(layout=host.wide).add_class("fl-says")
         self.control.on_visit(self._visited)
 
-    def choices(self) -> dict[str, Any]:
-        """What each choice would set the path to, by its name."""
+    def refresh(self) -> None:
+        self._offer(self.control.value)
+        super().refresh()
+
+    def _offer(self, chosen: str) -> None:
+        """Put the parts that the catalogue has now into the menu, and select the one with this key."""
         raise NotImplementedError
 
-    def choose(self, name: str) -> str:
-        """Set or add the part of that name, and say so."""
+    def _checked(self) -> dict[str, Mark]:
+        """The marks of the choices that the experiment would not take as it stands, by name."""
         raise NotImplementedError
 
     def tell(self, told: str) -> None:
@@ -232,7 +214,7 @@ class SlotField(Folded):
         """Mark what cannot be chosen; the reasons come with the focus, or the page would jump as a pointer passes."""
         with self.host.mutex:
             if self.marks is None:
-                self.marks = self.check(self.choices())
+                self.marks = self._checked()
             if focused:
                 self.tell(self.told)
             else:
@@ -271,24 +253,15 @@ class PartField(SlotField):
         if self.body:
             self.body.show(value)
 
-    def choose(self, name: str) -> str:
-        """Set the part of that name as somebody would who picks it from the menu, and say so."""
-        self.control.value = name
-        return self.host.waiting[self.path][1] if self.path in self.host.waiting else (
-            f"{self.control.description[:1].upper()}{self.control.description[1:]} is {self.control.label} now. "
-            f"{self.also[1]}".strip())
-
-    def _typed(self, change) -> None:
-        if self.host.quiet:
-            return
-        choice = self.kind.read(change.new)
+    def _typed(self, key: str) -> None:
+        choice = self.kind.read(key)
         self.also = None, ""
         kept = None if isinstance(choice, Part) else self._kept(choice)
         note = ""
         if kept is None or self.host.submit_all({self.path: kept}, self.path, waits=False):
-            note = self.host.choose(self.path, choice)
+            note = self.host.choose({self.path: choice}, self.path)
         now = value_at(self.host.experiment, self.path)
-        if now and menu_key(now) != change.new and self.path not in self.host.waiting:
+        if now and menu_key(now) != key and self.path not in self.host.waiting:
             note = "The method and the privacy stay, and use your choice. Their own menus remove them."
         self.also = self.kind.write(now), note
         self.show(now)
@@ -307,7 +280,7 @@ class PartField(SlotField):
 
     def _also(self, value: Part | None) -> str:
         name, text = self.also
-        return f" <span role=status>{html.escape(text)}</span>" if text and value and menu_key(value) == name else ""
+        return status(text) if value and menu_key(value) == name else ""
 
     def _advise(self) -> None:
         """A button for what would make this choice work better."""
@@ -321,14 +294,10 @@ class PartField(SlotField):
             self.advice.on_click(lambda _: self.host.submit_all(found[1], self.path))
         self._arrange()
 
-    def choices(self) -> dict[str, Any]:
+    def _checked(self) -> dict[str, Mark]:
         there = catalogue(self.base.slot) | self.host.settings.supplied(self.base.slot)
-        return {name: self._choice(name) for _, name in self.control.options
-                if name in there and name != self.control.value}
-
-    def refresh(self) -> None:
-        self._offer(self.control.value)
-        super().refresh()
+        names = [name for _, name in self.control.options if name in there and name != self.control.value]
+        return choice_marks(self.host, self.path, {name: self._choice(name) for name in names})
 
     def _offer(self, chosen: str) -> None:
         """The parts of the slot as they are in the catalogue now, and the one that is chosen."""
@@ -370,13 +339,9 @@ class PartList(SlotField):
         for button in (self.add, *(remove for *_, remove in self.rows)):
             button.disabled = locked
 
-    def choices(self) -> dict[str, Any]:
-        there = catalogue(self.base.slot)
-        return {name: [*self.value, name] for _, name in self.control.options if name in there}
-
-    def refresh(self) -> None:
-        self._offer(self.control.value)
-        super().refresh()
+    def _checked(self) -> dict[str, Mark]:
+        names = [name for _, name in self.control.options if name in catalogue(self.base.slot)]
+        return choice_marks(self.host, self.path, {name: [*self.value, name] for name in names})
 
     def _offer(self, chosen: str) -> None:
         pairs, groups = choices(self.base)
@@ -389,22 +354,15 @@ class PartList(SlotField):
         chosen = catalogue(self.base.slot).get(self.control.value)
         self.tell(told(chosen) if chosen else "")
 
-    def _typed(self, change) -> None:
+    def _typed(self, name: str) -> None:
         """Choosing changes nothing yet, as arrow keys pass over entries that nobody wants; it says what they do."""
-        if not self.host.quiet:
-            self._tell_chosen()
+        self._tell_chosen()
 
     def _added(self) -> None:
         if self.control.value != NOTHING:
             name, self.control.value = self.control.value, NOTHING
-            self.choose(name)
-
-    def choose(self, name: str) -> str:
-        """Add the part of that name, and say so."""
-        also = self.host.choose(self.path, [*self.value, name])
-        self.says.value += f" <span role=status>{html.escape(also)}</span>" if also else ""
-        return self.host.waiting[self.path][1] if self.path in self.host.waiting else (
-            f"{field_texts.title(catalogue(self.base.slot)[name])} was added. {also}".strip())
+            also = self.host.choose({self.path: [*self.value, name]}, self.path)
+            self.says.value += status(also)
 
     def _build(self, value: tuple[Part, ...]) -> None:
         old = self.rows
@@ -425,7 +383,7 @@ class PartList(SlotField):
         self.host.submit(self.path, [part for j, part in enumerate(self.value) if j != i])
 
 
-class Either(Folded):
+class Either(Field):
     """Fields of which exactly one is given: a radio of their names, and the control of the chosen one."""
 
     def __init__(self, host, path: str, cls: type[Spec], names: tuple[str, ...]):
@@ -452,10 +410,9 @@ class Either(Folded):
         self.nodes[given].show(self.last[given])
         self.box.children = (self.row, self.nodes[given].box)
 
-    def _typed(self, change) -> None:
-        if not self.host.quiet:
-            value = self.last[change.new] if change.new in self.last else start(self.cls, change.new)
-            self.host.submit(f"{self.prefix}.{change.new}", value, self.path)
+    def _typed(self, name: str) -> None:
+        value = self.last[name] if name in self.last else start(self.cls, name)
+        self.host.submit(f"{self.prefix}.{name}", value, self.path)
 
 
 def boxes_of(host, nodes: list[Node]) -> list[w.Box]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
@@ -75,11 +75,16 @@ class FormState:
             finally:
                 self._quiet = held
 
-    @property
-    def quiet(self) -> bool:
-        """Whether the form itself is setting controls; a user's change on another thread waits until that is done."""
-        with self.mutex:
-            return self._quiet
+    def on_edit(self, control: w.Widget, action: Callable[[Any], object], trait: str = "value") -> None:
+        """Call `action` with each value that the user gives a control, and not with those that the form sets."""
+
+        def changed(change: Any) -> None:
+            with self.mutex:  # a user's change on another thread waits until the form has set its controls
+                is_users = not self._quiet
+            if is_users:
+                action(change.new)
+
+        control.observe(changed, trait)
 
     def submit(self, path: str, value: Any, at: str | None = None) -> str:
         """`submit_all` of one change; `at` is the field where it was made, if that has another path."""
@@ -89,12 +94,8 @@ class FormState:
         """Apply the changes that were made at a field. Returns why they are refused, or ""."""
         return self.settings.submit(changes, at, waits)
 
-    def choose(self, path: str, value: Any) -> str:
-        """Set a part, with what a recipe knows that it needs in other slots. Returns a sentence on those."""
-        return self.choose_all({path: value}, path)
-
-    def choose_all(self, changes: Changes, at: str) -> str:
-        """`choose` of a part that comes with other changes, made at the field `at`."""
+    def choose(self, changes: Changes, at: str) -> str:
+        """Set a part at the field `at`, with what a recipe knows that it needs. Returns a sentence on those slots."""
         former = self.experiment.aggregate
         if not self.submit_all(changes, at, waits=False):
             has_new_mean = at == "privatise" and self.experiment.aggregate != former  # central DP brings its own

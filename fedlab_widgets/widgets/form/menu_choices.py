@@ -11,6 +11,7 @@ from ...core.spec.problem import Problem
 from ...core.text import listed
 from ...experiments.experiment import Experiment
 from ...experiments.labels import part_description, slot_label
+from ...experiments.paths import within
 from ..kit import field_texts
 from ..kit.menu import Mark
 from ..state.settings.menu_groups import when
@@ -28,8 +29,13 @@ def plain(text: str) -> str:
     return html.escape(text.replace("`", ""))
 
 
-class ChoiceCheck:
-    """Tries every choice of a menu on the experiment as it stands, without data.
+def status(text: str) -> str:
+    """A sentence that screen readers announce, as HTML; "" for none."""
+    return f" <span role=status>{html.escape(text)}</span>" if text else ""
+
+
+def choice_marks(host: FormState, path: str, values: Mapping[str, Any]) -> dict[str, Mark]:
+    """Try the values that a menu's choices would set, by name, on the experiment as it stands, without data.
 
     A choice that the experiment refuses is off, with the sentence. Two kinds are not, because the form has a way to
     them: what fits together with a change that waits, so that two changes that need each other can still be made one
@@ -37,39 +43,33 @@ class ChoiceCheck:
     and a button does both (`FormState.beside`): told to find three settings elsewhere first, few would. Whatever is
     off is one choice in another menu away, and becomes free with that.
     """
+    tried = {name: _mark(host, path, name, value) for name, value in values.items()}
+    return {name: mark for name, mark in tried.items() if mark}
 
-    def __init__(self, host: FormState, path: str):
-        self.host, self.path = host, path
 
-    def __call__(self, values: Mapping[str, Any]) -> dict[str, Mark]:
-        """The marks of choices: what each would set the path to, by its name."""
-        tried = {name: self._mark(name, value) for name, value in values.items()}
-        return {name: mark for name, mark in tried.items() if mark}
-
-    def _mark(self, name: str, value: Any) -> Mark | None:
-        why = self.host.refused(self.path, value)
-        if not why:
-            return None
-        if isinstance(value, list) and name in [part.name for part in value if isinstance(part, Part)]:
-            return Mark("already in the list", True, why)
-        beside = self.host.beside({self.path: value})
-        if beside:
-            return Mark("also changes " + listed(field_texts.label(Experiment, slot) for slot in beside[0]), False, why)
-        other = self._other(Problem.of(why))
-        if other is None:
-            return Mark("unavailable", True, why)
-        why += f" To choose it, change {slot_label(other.slot)} first."
-        return Mark(f"not with {field_texts.title(other)}", True, why)
-
-    def _other(self, problem: Problem) -> Part | None:
-        """The first part in use, outside this menu, whose settings are at fault; None for none."""
-        parts = dict(paths_in(self.host.experiment))
-        for path in problem.paths:
-            if not f"{path}.".startswith(f"{self.path}."):
-                owners = [part for at, part in parts.items() if f"{path}.".startswith(f"{at}.") or at == f"{path}.0"]
-                if owners and owners[-1].slot != self.path.rpartition(".")[2]:
-                    return owners[-1]
+def _mark(host: FormState, path: str, name: str, value: Any) -> Mark | None:
+    why = host.refused(path, value)
+    if not why:
         return None
+    if isinstance(value, list) and name in [part.name for part in value if isinstance(part, Part)]:
+        return Mark("already in the list", True, why)
+    beside = host.beside({path: value})
+    if beside:
+        return Mark("also changes " + listed(field_texts.label(Experiment, slot) for slot in beside[0]), False, why)
+    other = _other(host.experiment, path, Problem.of(why))
+    if other is None:
+        return Mark("unavailable", True, why)
+    why += f" To choose it, change {slot_label(other.slot)} first."
+    return Mark(f"not with {field_texts.title(other)}", True, why)
+
+
+def _other(e: Experiment, menu: str, problem: Problem) -> Part | None:
+    """The first part in use, outside the menu at a path, whose settings are at fault; None for none."""
+    for path in problem.paths:
+        owners = [part for at, part in paths_in(e) if within(path, at) or at == f"{path}.0"]
+        if owners and not within(path, menu) and owners[-1].slot != menu.rpartition(".")[2]:
+            return owners[-1]
+    return None
 
 
 def refusals(path: str, marks: Mapping[str, Mark], e: Experiment) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import html
-from typing import Any
 
 import ipywidgets as w
 
@@ -62,6 +61,6 @@ class Method(Field):
         with self.host.silence():
             self.show(self.host.experiment.name)
 
-    def _typed(self, change: Any) -> None:
-        if not self.host.quiet and change.new in BOOK:
-            self.host.settings.choose_method(change.new)
+    def _typed(self, name: str) -> None:
+        if name in BOOK:
+            self.host.settings.choose_method(name)

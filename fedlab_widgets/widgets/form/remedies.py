@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import copy
-import html
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
@@ -23,7 +22,7 @@ from ..kit.menu import Mark, Menu
 from ..state.settings.menu_entries import offered, place_of
 from .fields import Body, Field, Node, SlotField
 from .form_state import FormState
-from .menu_choices import ChoiceCheck, told
+from .menu_choices import choice_marks, status, told
 
 WHOM = (("None", ""), ("Group fairness", "groups"), ("Client fairness", "clients"))
 BETWEEN = field_texts.Word(
@@ -113,7 +112,7 @@ class Remedies(Node):
         old = self.without([block.place]) if block.place else {}
         at, value = place_of(cls), begun(cls.slot, name)
         changes = {**old, at: self.beside(block, at, value)}
-        also = self.host.choose_all(changes, block.path)
+        also = self.host.choose(changes, block.path)
         if block.path not in self.host.waiting:
             self.more, now = False, self.host.experiment
             self.brought[name] = {slot: (getattr(now, slot), then) for slot in Experiment.model_fields
@@ -145,9 +144,8 @@ class Between(Field):
         super().__init__(host, "fairness|between", translate("Fairness goal"), BETWEEN,
                          Kind(partial(w.RadioButtons, options=options), str, str))
 
-    def _typed(self, change: Any) -> None:
-        if not self.host.quiet:
-            self.asked(change.new)
+    def _typed(self, whom: str) -> None:
+        self.asked(whom)
 
 
 class Remedy(SlotField):
@@ -159,7 +157,6 @@ class Remedy(SlotField):
         super().__init__(host, f"fairness|{number}" if number else "fairness", translate("Mitigation"),
                          field_texts.of_field(Experiment, "fairness"), Part,
                          Kind(Menu, str, lambda part: part.name if part else NOTHING))
-        self.check = self._checked
         self.inside = w.VBox(layout=host.wide)
         self._fold(self.says, self.inside)
 
@@ -167,7 +164,7 @@ class Remedy(SlotField):
         return [self.body] if self.body else []
 
     def show(self, value: Part | None) -> None:
-        self._offer(value)
+        self._offer(self.control.value if self.path in self.host.waiting else self.kind.write(value))
         super().show(value)
         self.marks = None
         self.tell(told(type(value)) if value and self.path not in self.host.waiting else "")
@@ -179,50 +176,34 @@ class Remedy(SlotField):
         if self.body:
             self.body.show(value)
 
-    def refresh(self) -> None:
-        self._offer(value_at(self.host.experiment, self.place) if self.place else None)
-        super().refresh()
-
-    def choices(self) -> dict[str, Any]:
-        return {name: name for _, name in self.control.options if name not in (NOTHING, self.control.value)}
-
-    def choose(self, name: str) -> str:
-        also = self.owner.choose(self, name)
-        if self.path in self.host.waiting:
-            return self.host.waiting[self.path][1]
-        self.says.value += f" <span role=status>{html.escape(also)}</span>" if also else ""
-        return f"The mitigation is {field_texts.title(offered()[name])} now. {also}".strip()
-
-    def _typed(self, change: Any) -> None:
-        if self.host.quiet:
-            return
-        if change.new != NOTHING:
-            self.choose(change.new)
+    def _typed(self, name: str) -> None:
+        if name != NOTHING:
+            also = self.owner.choose(self, name)
+            self.says.value += status(also)
         else:
             whom = self.owner.whom.control.value
             self.host.submit_all(self.owner.without([self.place] if self.place else []), self.path)
             if not remedies(self.host.experiment):
                 self.owner.asked(whom)   # the question stays answered: another is about to be chosen
 
-    def _offer(self, chosen: Part | None) -> None:
-        whom = self.owner.whom.control.value
+    def _offer(self, chosen: str) -> None:
+        whom, in_use = self.owner.whom.control.value, remedies(self.host.experiment).get(self.place)
         names = [name for name, cls in offered().items()
-                 if whom in (NOTHING, cls.fair_between) or chosen and name == chosen.name]
-        first = (field_texts.title(None) if chosen else translate("Choose one"), NOTHING)
+                 if whom in (NOTHING, cls.fair_between) or in_use and name == in_use.name]
+        first = (field_texts.title(None) if in_use else translate("Choose one"), NOTHING)
         with self.host.silence():
-            held = self.control.value if self.path in self.host.waiting else chosen.name if chosen else NOTHING
             self.control.offer([first, *((field_texts.title(offered()[name]), name) for name in names)],
-                               held if held in names else NOTHING)
+                               chosen if chosen in names else NOTHING)
 
-    def _checked(self, choices: Mapping[str, Any]) -> dict[str, Mark]:
+    def _checked(self) -> dict[str, Mark]:
         """What cannot take the place of the remedy that is there: tried on the experiment without it."""
         bare = copy.copy(self.host)
         if self.place:
             bare.settings = self.host.settings.copy()
             bare.settings.submit(self.owner.without([self.place]))
         marks: dict[str, Mark] = {}
-        for name in choices:
+        for name in (name for _, name in self.control.options if name not in (NOTHING, self.control.value)):
             at = place_of(offered()[name])
             held = value_at(bare.experiment, at)
-            marks |= ChoiceCheck(bare, at)({name: [*held, name] if isinstance(held, tuple) else name})
+            marks |= choice_marks(bare, at, {name: [*held, name] if isinstance(held, tuple) else name})
         return marks

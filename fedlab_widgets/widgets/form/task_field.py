@@ -23,7 +23,7 @@ from ..state.settings.menu_entries import choices
 from ..state.settings.partition_preview import Preview
 from .download_panel import DownloadPanel
 from .fields import PartField
-from .menu_choices import told
+from .menu_choices import status, told
 
 
 class TaskField(PartField):
@@ -58,7 +58,7 @@ class TaskField(PartField):
             self.tell(html.escape(_about(value)))
         task, partition, why = self._dealt
         if value == task and self.host.experiment.partition == partition:
-            self.tell(f"{self.told} <span role=status>{html.escape(why)}</span>")
+            self.tell(self.told + status(why))
         if self._opened:
             self._offer(FILE)
             self.tell("Choose a table and its target, or a folder of photos. Then press Use these data, or Start.")
@@ -99,11 +99,9 @@ class TaskField(PartField):
         with self.host.silence():
             self.control.offer(pairs, chosen, groups)
 
-    def _typed(self, change):
-        if self.host.quiet:
-            return
+    def _typed(self, key):
         before = self.host.experiment
-        choose_dataset(self.host.settings, change.new)
+        choose_dataset(self.host.settings, key)
         self._explain_partition(before)
 
     def _explain_partition(self, before: Experiment) -> None:

@@ -52,10 +52,7 @@ def visible(form):
 
 
 def enter(field, value):
-    if hasattr(field, "choose"):
-        field.choose(value)
-    else:
-        field.control.value = field.kind.write(value)
+    field.control.value = value if isinstance(value, str) else field.kind.write(value)
 
 
 def refusals(form):

@@ -9,7 +9,7 @@ from fedlab_widgets.core.spec.part import catalogue
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
 from fedlab_widgets.experiments.recipes.book import enter
 from fedlab_widgets.widgets.form.form_state import FormState
-from fedlab_widgets.widgets.form.menu_choices import ChoiceCheck, refusals
+from fedlab_widgets.widgets.form.menu_choices import choice_marks, refusals
 from fedlab_widgets.widgets.kit import field_texts
 from fedlab_widgets.widgets.kit.menu import Mark, Menu
 from fedlab_widgets.widgets.state.settings.menu_entries import choices
@@ -143,7 +143,7 @@ def test_what_a_recipe_knows_how_to_make_fit_can_be_chosen():
 
 def test_what_fits_with_a_change_that_waits_is_free():
     def mark(form, name):
-        return ChoiceCheck(form.host, "aggregate")({name: name})[name]
+        return choice_marks(form.host, "aggregate", {name: name})[name]
 
     form = form_of(fl.Experiment(fairness="fair_weights"))
     assert mark(form, "krum").note == "not with FairFed"
@@ -184,7 +184,7 @@ def test_whatever_is_off_is_one_choice_elsewhere_away(name):
         held = getattr(host.experiment, slot)
         values = {key: [*held, key] if isinstance(held, tuple) else key for key in catalogue(slot)
                   if (slot, key) not in field_texts.NOT_BY_HAND}
-        for key, mark in ChoiceCheck(host, slot)(values).items():
+        for key, mark in choice_marks(host, slot, values).items():
             if not mark.off or mark.note == "already in the list":
                 continue
             ways, value = [new for other, new in elsewhere.items() if other != slot], values[key]
