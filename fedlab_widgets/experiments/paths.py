@@ -33,6 +33,12 @@ def value_at(spec: Any, path: str) -> Any:
     return spec
 
 
+def owner_at(spec: Any, path: str) -> tuple[Any, str]:
+    """What holds the value at a dotted path, and the last step of the path."""
+    parent, _, name = path.rpartition(".")
+    return value_at(spec, parent) if parent else spec, name
+
+
 def has_path(spec: Any, path: str) -> bool:
     """Whether there is a value at a dotted path."""
     try:
@@ -87,13 +93,14 @@ def _keywords(spec: Any) -> dict[str, Any]:
     return spec.keyword_values if isinstance(spec, UserFunction) else {}
 
 
-def differences(base: Any, other: Any, path: str) -> Iterator[tuple[str, Any]]:
+def differences(base: Any, other: Any, path: str = "") -> Iterator[tuple[str, Any]]:
     """(path, value in other) of what differs: field by field in the same part, as a whole in another."""
+    prefix = f"{path}." if path else ""
     are_experiments = isinstance(base, Experiment) and isinstance(other, Experiment)
     if are_experiments or type(base) is type(other) and isinstance(base, Spec):
         for name in type(base).model_fields:
-            yield from differences(getattr(base, name), getattr(other, name), f"{path}.{name}")
+            yield from differences(getattr(base, name), getattr(other, name), prefix + name)
         before = _keywords(base)
-        yield from ((f"{path}.{name}", now) for name, now in _keywords(other).items() if before.get(name, now) != now)
+        yield from ((prefix + name, now) for name, now in _keywords(other).items() if before.get(name, now) != now)
     elif base != other:
         yield path, other

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from operator import attrgetter
 from typing import Any
 
 from ..core.spec.part import Part, paths_in
 from .experiment import Experiment
+from .paths import owner_at
 
 
 def remedies(e: Experiment) -> dict[str, Part]:
@@ -27,9 +27,9 @@ def taken_out(e: Experiment, paths: Iterable[str]) -> dict[str, Any]:
     """
     changes: dict[str, Any] = {}
     for path in sorted(paths, reverse=True):   # from the end of a list, so that the other numbers still hold
-        place, _, last = path.rpartition(".")
-        owner = attrgetter(place)(e) if place else e
+        owner, last = owner_at(e, path)
         if isinstance(owner, tuple):
+            place = path.removesuffix(f".{last}")
             held = changes.get(place, owner)
             changes[place] = (*held[:int(last)], *held[int(last) + 1:])
         else:

@@ -22,7 +22,7 @@ from .site import REPEATS, Site
 def proposal(site: Site, table: SiteTable, costs: Costs, done: int) -> str:
     """What a run costs after the `done` rounds, how it differs from the defaults, and what leaves."""
     e = costs.experiment
-    settings = [f"  {path[1:]} = {_brief(value)}" for path, value in differences(Experiment(task=e.task), e, "")]
+    settings = [f"  {path} = {_brief(value)}" for path, value in differences(Experiment(task=e.task), e)]
     settings += [f"  {name!r:.200} is the coordinator's code, and runs only there" for name in task_of(e).server_parts]
     lines = [f"Experiment {experiment_id(e)}, at {listed(task_of(e).clients)}. Rounds: at most {e.rounds}.",
              f"The coordinator and all sites see this ID (FedLab Widgets {__version__}).", "",

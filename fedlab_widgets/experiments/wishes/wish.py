@@ -17,7 +17,7 @@ from ...core.spec.part import Part, parts_in
 from ..experiment import Experiment
 from ..labels import part_label, path_label, value_label
 from ..methods.recipes import untrained_base
-from ..paths import differences, value_at
+from ..paths import differences, value_at, within
 from . import language_model
 from .clauses import Clause, clauses, doubtful, unclear
 from .grammar import fits
@@ -26,7 +26,7 @@ from .losses import ends_privacy, losses, rising_epsilon
 from .phrases import read
 from .request_model import RequestModel
 from .sentence import Sentence
-from .settings import Incompatible, Settings
+from .settings import NEEDED, Incompatible, Settings
 
 LONGEST = 500   # characters
 EXAMPLE = "20 clients, Dirichlet 0.1, FedProx, ε = 3"
@@ -241,9 +241,7 @@ def _contradicted(sentence: Sentence, found: Wish) -> list[Clause]:
 
 def _finished(settings: Settings, unknown: tuple[str, ...] = (), skipped: tuple[str, ...] = ()) -> Wish:
     def result(new: Experiment, otherwise: str = "another field replaces it") -> Wish:
-        changes = tuple(Change(path, value_at(settings.start, path), value,
-                               _why(path, [*settings.reasons.items()]) or otherwise)
-                        for path, value in _differences(settings.start, new))
+        changes = _changes(settings.start, new, [*settings.reasons.items()], otherwise)
         notes = tuple(dict.fromkeys([*settings.notes, *rising_epsilon(settings.start, new)]))
         if new.net != settings.start.net and untrained_base(new):
             notes += (translate("{choice} freezes an untrained model. Add “warm start”, or choose a pretrained one.",
@@ -254,7 +252,7 @@ def _finished(settings: Settings, unknown: tuple[str, ...] = (), skipped: tuple[
     try:
         return result(settings.finish())
     except Incompatible as error:
-        ways = {way.label: result(way.experiment, "the other settings need it") for way in error.ways}
+        ways = {way.label: result(way.experiment, NEEDED) for way in error.ways}
         # The label of a way says what becomes of privacy.
         choices = tuple(Choice(label, _guarded(way, settings, privacy=False)) for label, way in ways.items())
         raise Conflict(str(error), choices) from None
@@ -278,7 +276,7 @@ def _offers(now: Experiment, reading: Settings, skipped: tuple[str, ...] = ()) -
 def _offer(now: Experiment, anyway: Wish) -> tuple[Choice, ...]:
     """The choice of a result, labelled with what it changes; none if it changes nothing."""
     extra = [f"{path_label(anyway.experiment, path)} {value_label(value)}"
-             for path, value in _differences(now, anyway.experiment) if path != "name"]
+             for path, value in differences(now, anyway.experiment) if path != "name"]
     label = translate("Set anyway: {settings}", settings=", ".join(extra[:3]) + ", …" * (len(extra) > 3))
     return (Choice(label, anyway),) if extra and anyway.changes else ()
 
@@ -286,9 +284,8 @@ def _offer(now: Experiment, anyway: Wish) -> tuple[Choice, ...]:
 def _with_model(found: Wish, settings: Settings, text: str, model: str, timeout: float) -> Wish:
     why = f"“{' '.join(found.unknown)}”, as the language model interprets it"
     new, left = language_model.ask(model, text, (*found.unknown, *found.skipped), found.experiment, timeout)
-    reasons = [*settings.reasons.items(), *((path, why) for path, _ in _differences(found.experiment, new))]
-    changes = tuple(Change(path, value_at(settings.start, path), value, _why(path, reasons) or why)
-                    for path, value in _differences(settings.start, new))
+    reasons = [*settings.reasons.items(), *((path, why) for path, _ in differences(found.experiment, new))]
+    changes = _changes(settings.start, new, reasons, why)
     unknown = tuple(word for word in found.unknown if word in left)
     skipped = tuple(clause for clause in found.skipped if any(word in clause for word in unknown))
     notes = (*dict.fromkeys(settings.notes), translate("A language model interpreted this request. Check the changes."),
@@ -308,8 +305,7 @@ def _with_request_model(found: Wish, start: Experiment, text: str, model: Reques
         return replace(found, notes=(*found.notes, note))
     if new in (start, found.experiment):
         return found
-    changes = tuple(Change(path, value_at(start, path), value, f"“{text}”, as the language model interprets it")
-                    for path, value in _differences(start, new))
+    changes = _changes(start, new, [], f"“{text}”, as the language model interprets it")
     label = translate("The language model suggests: {settings}", settings=", ".join(
         f"{path_label(new, change.path)} {_brief(change.after)}" for change in changes))
     choice = Choice(label, Wish(new, changes, (), tuple(rising_epsilon(start, new))))
@@ -318,14 +314,14 @@ def _with_request_model(found: Wish, start: Experiment, text: str, model: Reques
                    choices=choices if choice in choices else (*choices, choice))   # the rules err less, so they lead
 
 
-def _differences(old: Experiment, new: Experiment) -> list[tuple[str, Any]]:
-    return [(path[1:], value) for path, value in differences(old, new, "")]
+def _changes(old: Experiment, new: Experiment, reasons: list[tuple[str, str]], otherwise: str) -> tuple[Change, ...]:
+    return tuple(Change(path, value_at(old, path), value, _why(path, reasons) or otherwise)
+                 for path, value in differences(old, new))
 
 
 def _why(path: str, reasons: list[tuple[str, str]]) -> str:
     """What set a path or something in it; else what set the part around it; else ""."""
-    found = ([why for at, why in reasons if f"{at}.".startswith(f"{path}.")]
-             or [why for at, why in reasons if path.startswith(f"{at}.")])
+    found = [why for at, why in reasons if within(at, path)] or [why for at, why in reasons if within(path, at)]
     return ", ".join(dict.fromkeys(found))
 
 

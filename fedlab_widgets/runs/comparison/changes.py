@@ -186,8 +186,8 @@ def _of_value(path: str, before: Any, after: Any, owner: Any = Experiment) -> It
 
 def _differing_fields(before: Any, after: Any) -> list[str]:
     """Those of two parts of one class. Other values have none."""
-    inner_paths = [path for path, _ in differences(before, after, "") if path]
-    return [*dict.fromkeys(path.split(".")[1] for path in inner_paths)]
+    inner_paths = [path for path, _ in differences(before, after) if path]
+    return [*dict.fromkeys(path.partition(".")[0] for path in inner_paths)]
 
 
 def _of_fields(path: str, before: Any, after: Any, owner: Any, names: Sequence[str]) -> Iterator[Change]:

@@ -21,7 +21,7 @@ from ...core.spec.part import Part, Spec, catalogue
 from ...core.user_code.user_function import UserFunction
 from ...experiments.changes import OPTIMISER
 from ...experiments.labels import capitalised, part_description
-from ...experiments.paths import value_at
+from ...experiments.paths import owner_at, value_at
 from ...experiments.supplied import hidden_fields
 from ..kit import field_texts
 from ..kit.closing import close_all
@@ -98,9 +98,8 @@ class Field(Node):
         if self.slider:
             self._slide(value)
         if self.auto:
-            owner, _, name = self.path.rpartition(".")
-            is_auto = name in auto_names(value_at(self.host.experiment, owner))
-            self.auto.value = is_auto and self.path not in self.host.waiting
+            owner, name = owner_at(self.host.experiment, self.path)
+            self.auto.value = name in auto_names(owner) and self.path not in self.host.waiting
 
     def mark(self, problems):
         super().mark(problems)

@@ -11,7 +11,8 @@ import traitlets
 from ...core.errors import BadInput
 from ...core.spec.part import WATCHERS
 from ...experiments.experiment import Experiment
-from ...experiments.paths import value_at
+from ...experiments.labels import capitalised
+from ...experiments.paths import has_path, owner_at
 from ..kit import field_texts
 from ..kit.closing import close_all
 from ..kit.style import Names
@@ -115,14 +116,11 @@ class Form(w.VBox):
 
     def _title(self, path: str) -> str:
         """What the line of a single setting is called. Raises BadInput for a path that an experiment has not."""
-        try:
-            value_at(self.host.experiment, path)
-        except (AttributeError, IndexError):
+        if not has_path(self.host.experiment, path):
             raise BadInput(f"show = {path!r} is not a setting of an experiment; use paths such as 'partition' or "
-                           "'local.lr'") from None
-        owner, _, name = path.rpartition(".")
-        called = field_texts.label(type(value_at(self.host.experiment, owner) if owner else self.host.experiment), name)
-        return called[:1].upper() + called[1:]
+                           "'local.lr'")
+        owner, name = owner_at(self.host.experiment, path)
+        return capitalised(field_texts.label(type(owner), name))
 
     def fields(self) -> list[Field]:
         """Every field there is now, sections that were never opened included."""

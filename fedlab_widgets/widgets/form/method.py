@@ -9,7 +9,7 @@ import ipywidgets as w
 from ...core.language import translate_label
 from ...experiments.experiment import Experiment
 from ...experiments.labels import method_group_label, method_label
-from ...experiments.paths import differences, value_at
+from ...experiments.paths import differences, owner_at, value_at
 from ...experiments.recipes import BOOK, GROUPS
 from ..kit import field_texts
 from ..kit.controls import Kind
@@ -27,8 +27,7 @@ STANDARD = ("schedule.sampler", "attack", "local.steps", "local.epochs")
 def called(e: Experiment, path: str) -> str:
     """What the form calls a field: "aggregator", "local training: step size"."""
     slot, *inner = path.split(".")
-    owner = value_at(e, path.rpartition(".")[0]) if inner else e
-    last = [field_texts.label(type(owner), inner[-1])] if inner else []
+    last = [field_texts.label(type(owner_at(e, path)[0]), inner[-1])] if inner else []
     return ": ".join([field_texts.label(Experiment, slot), *last])
 
 

@@ -21,7 +21,7 @@ from ...core.threads import aside
 from ...core.user_code.cpu_only import cpu_only
 from ...experiments import labels
 from ...experiments.experiment import Experiment
-from ...experiments.paths import slot_path, value_at
+from ...experiments.paths import has_path, slot_path, value_at
 from ...runs.preparation import ready
 from ..kit import field_texts
 from ..kit.explain import files
@@ -338,10 +338,7 @@ class Search(anywidget.AnyWidget):
 
 
 def _same_at(one: Experiment, other: Experiment, path: str) -> bool:
-    try:
-        return value_at(one, path) == value_at(other, path)
-    except (AttributeError, IndexError):
-        return False
+    return has_path(one, path) and value_at(one, path) == value_at(other, path)
 
 
 def _label(experiment: Experiment, path: str) -> str:

@@ -11,7 +11,7 @@ from ...core.language import numerals, speaking, translate
 from ...core.spec.part import Part, Spec
 from ...experiments.experiment import Experiment
 from ...experiments.labels import method_label
-from ...experiments.paths import value_at
+from ...experiments.paths import owner_at, value_at
 from ...experiments.remedies import remedies
 from ...parts.network.base import Network
 from ...parts.schedule.lockstep import Synchronous
@@ -63,9 +63,8 @@ class Section:
             return self.makers[path](self.host)
         if path.endswith(".*"):
             return Body(self.host, path[:-2], empty="This dataset has no settings.")
-        *steps, name = path.split(".")
-        owner = value_at(self.host.experiment, ".".join(steps)) if steps else self.host.experiment
-        return node_of(self.host, ".".join(steps), type(owner), name)
+        owner, name = owner_at(self.host.experiment, path)
+        return node_of(self.host, path.rpartition(".")[0], type(owner), name)
 
     def show(self) -> None:
         """Follow the experiment."""

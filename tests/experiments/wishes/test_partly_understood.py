@@ -215,5 +215,5 @@ def test_a_garbled_clause_sets_nothing_and_the_others_what_they_mean():
         if not any(damaged):
             assert found.experiment == intact, text
         for change in found.changes:   # an intact clause may be withheld too, where a garbled verb could govern it
-            assert dict(differences(value_at(intact, change.path), change.after, "")).keys() <= {".clients"}, text
+            assert dict(differences(value_at(intact, change.path), change.after)).keys() <= {"clients"}, text
             assert change.path == "partition" or value_at(intact, change.path) == change.after, text

@@ -63,7 +63,7 @@ def added(form, path, name):
 
 def changes(before, after):
     """The paths at which two experiments differ."""
-    return {path.lstrip(".") for path, _ in differences(before, after, "")}
+    return {path for path, _ in differences(before, after)}
 
 
 def paths_of(spec, prefix=""):

@@ -8,7 +8,7 @@ from typing import Any
 from ....core.spec.part import Part
 from ....experiments.editing import SHARED_SLOTS
 from ....experiments.experiment import Experiment
-from ....experiments.paths import has_path, value_at, within
+from ....experiments.paths import has_path, owner_at, value_at, within
 from ....experiments.supplied import supplied_in
 from .main_controls import controls
 from .trial import USUAL, slot_of
@@ -70,8 +70,7 @@ class Choice:
         if not self.is_edit or not has_path(e, self.key):
             return self
         value = value_at(e, self.key)
-        parent = self.key.rpartition(".")[0]
-        owner = value_at(e, parent) if parent else None
+        owner = owner_at(e, self.key)[0]
         is_wrapped = isinstance(value, Part) and supplied_in(value) is value
         owner_class = type(owner) if isinstance(owner, Part) else None
         return Choice(self.key, value if is_wrapped else self.value, True, owner_class)
@@ -82,8 +81,8 @@ class Choice:
             return False
         if self.owner is None or slot_of(self.key) in SHARED_SLOTS and has_path(USUAL, self.key):
             return True
-        parent, _, name = self.key.rpartition(".")
-        cls = type(value_at(e, parent))
+        part, name = owner_at(e, self.key)
+        cls = type(part)
         own, other = (each.model_fields.get(name) for each in (self.owner, cls))
         return cls.name == self.owner.name or bool(own and other and own.default == other.default)
 

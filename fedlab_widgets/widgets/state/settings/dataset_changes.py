@@ -10,8 +10,9 @@ from ....core.spec.auto import AUTO, as_written, with_computed
 from ....core.spec.part import catalogue
 from ....engine.build_world import rows_of
 from ....experiments.automatic import resolve
+from ....experiments.changes import OPTIMISER
 from ....experiments.experiment import Experiment
-from ....experiments.paths import has_path, value_at
+from ....experiments.paths import has_path, owner_at
 from ....experiments.recipes import BOOK
 from ....experiments.supplied import supplied_in
 from ....parts.partition.by_group import ByGroup
@@ -41,7 +42,7 @@ def dataset_changes(e: Experiment, entry: str | Task, fixed: Mapping[str, Any]) 
     changes = following(e, changes) | changes
     if not task.suggested_settings or (plain := tried(e, changes, fixed)[0]) is None:
         return changes
-    tuned = changes | {_path_in(plain, path): value for path, value in _suggested(plain).items()}
+    tuned = changes | _suggested(plain)
     return tuned if tried(e, tuned, fixed)[0] else changes
 
 
@@ -106,25 +107,12 @@ def renamed(e: Experiment) -> dict:
 def _suggested(e: Experiment) -> Changes:
     """The task's suggestions for the settings that still have their defaults."""
     default = with_computed(USUAL, task=e.task)
-    return {path: value for path, value in e.task.suggested_settings.items() if _has(e, path, _written(default, path))}
-
-
-def _path_in(e: Experiment, path: str) -> str:
-    """Where a setting is in this experiment, whose method may hold the optimiser in one of its fields."""
-    slot, _, field = path.partition(".")
-    holder = e.local.holds_setting
-    if slot == "local" and holder and getattr(e.local, holder) is not None:
-        return f"local.{holder}.{field}"
-    return path
-
-
-def _has(e: Experiment, path: str, value: Any) -> bool:
-    path = _path_in(e, path)
-    return has_path(e, path) and _written(e, path) == value
+    suggested = {path: value for path, value in e.task.suggested_settings.items() if has_path(e, path)}
+    return {path: value for path, value in suggested.items() if _written(e, path) == _written(default, path)}
 
 
 def _written(e: Experiment, path: str) -> Any:
     """The value at a path, or "auto", so that one epoch that the user has typed differs from the default."""
-    parent, _, field = path.rpartition(".")
-    spec = value_at(e, parent) if parent else e
-    return as_written(spec).get(field)
+    spec, field = owner_at(e, path)
+    held = dict(spec).get(OPTIMISER)  # a method's part may hold the optimiser
+    return as_written(held or spec).get(field)

@@ -88,10 +88,6 @@ class Choices:
         """The result, before dependent settings follow."""
         return self.derivation.experiment
 
-    def without(self, key: str) -> Choices:
-        """The choices but for that of a control."""
-        return self._with([each for each in self.made if each.is_edit or each.key != key])
-
     def extended(self, new: Sequence[Choice]) -> Choices | Refusal:
         """The choices with further ones, which replace those that they overrule."""
         are_edits = all(each.is_edit for each in new)

@@ -10,13 +10,13 @@ from typing import Any, Literal, get_args, get_origin
 from ....core.spec.auto import AUTO
 from ....core.spec.part import Part
 from ....experiments.experiment import Experiment
-from ....experiments.paths import has_path, value_at, within
+from ....experiments.paths import has_path, owner_at, value_at, within
 from ....experiments.remedies import remedies
 from ...kit import field_texts
 from ...kit.field_texts import page
-from ...kit.field_types import begun, members
+from ...kit.field_types import begun
 from .main_controls import CONTROLS, USUAL_NUMBERS, Control, Entry, privacy_part
-from .numbers import is_number, is_whole, number_label, stops_of
+from .numbers import is_number, is_whole, kinds_at, number_label, stops_of
 from .trial import USUAL
 from .user_code import menu_key
 
@@ -46,10 +46,8 @@ def lesson_controls(e: Experiment, show: Sequence[str], usual: Mapping[str, Cont
 
 def number_control(e: Experiment, path: str) -> Control:
     """The control of any number."""
-    owner, name = _owner(e, path)
-    about = page({name: field_texts.of_field(owner, name)}) if name in getattr(owner, "model_fields", ()) else ""
     unit, label = AUTO if path in e.automatic else "", number_label(e, path)
-    return Control("number", value_at(e, path), path, field_texts.title(None), unit, label=label, help=about or label)
+    return Control("number", value_at(e, path), path, field_texts.title(None), unit, label=label, help=_help(e, path))
 
 
 def with_slider(e: Experiment, key: str, control: Control, start: Experiment) -> Control:
@@ -65,7 +63,7 @@ def entries(e: Experiment, path: str) -> list[Entry]:
     if isinstance(value := value_at(e, path), Part):
         from .menu_entries import choices
 
-        pairs, groups = choices(next(kind for kind in _kinds(e, path) if isinstance(value, kind)))
+        pairs, groups = choices(next(kind for kind in kinds_at(e, path) if isinstance(value, kind)))
         return [(key, label, groups.get(key, "")) for label, key in pairs]
     return [(str(option), field_texts.spelled(option), "") for option in _options(e, path)]
 
@@ -80,7 +78,7 @@ def value_of(e: Experiment, path: str, typed: Any) -> Any:
         return AUTO
     with suppress(TypeError, ValueError):
         number = float(typed)
-        return int(number) if number.is_integer() and (int in _kinds(e, path) or is_whole(e, path)) else number
+        return int(number) if number.is_integer() and (int in kinds_at(e, path) or is_whole(e, path)) else number
     return None if typed == "" else typed
 
 
@@ -103,10 +101,9 @@ def _control(e: Experiment, path: str) -> Control | None:
     """None for a setting that a single control cannot hold, such as a list, or that the present part lacks."""
     if is_number(e, path):
         return number_control(e, path)
-    if not _kinds(e, path):
+    if not has_path(e, path) or not kinds_at(e, path):
         return None
-    value, (owner, name) = value_at(e, path), _owner(e, path)
-    label, about = field_texts.label(owner, name), page({name: field_texts.of_field(owner, name)})
+    value, label, about = value_at(e, path), number_label(e, path), _help(e, path)
     if isinstance(value, Part):
         return Control("menu", menu_key(value), path, field_texts.title(value), label=label, help=about)
     if _options(e, path):
@@ -114,22 +111,15 @@ def _control(e: Experiment, path: str) -> Control | None:
     return None
 
 
-def _owner(e: Experiment, path: str) -> tuple[Any, str]:
-    above, _, name = path.rpartition(".")
-    return type(value_at(e, above) if above else e), name
-
-
-def _kinds(e: Experiment, path: str) -> list[Any]:
-    """The types that a field admits, other than None."""
-    if not has_path(e, path):
-        return []
-    owner, name = _owner(e, path)
-    field = getattr(owner, "model_fields", {}).get(name)
-    return [kind for kind in members(field.annotation) if kind is not type(None)] if field else []
+def _help(e: Experiment, path: str) -> str:
+    """The explanation of a field, or its label if it has none, as a keyword of the user's function."""
+    owner, name = owner_at(e, path)
+    is_field = name in type(owner).model_fields
+    return page({name: field_texts.of_field(type(owner), name)}) if is_field else number_label(e, path)
 
 
 def _options(e: Experiment, path: str) -> tuple[Any, ...]:
-    match _kinds(e, path):
+    match kinds_at(e, path):
         case [kind] if kind is bool:
             return True, False
         case [kind] if get_origin(kind) is Literal:

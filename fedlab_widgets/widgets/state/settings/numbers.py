@@ -16,7 +16,7 @@ from ....core.user_code.user_function import UserFunction
 from ....experiments.experiment import Experiment
 from ....experiments.labels import path_label
 from ....experiments.path_aliases import SAMPLING, rooted
-from ....experiments.paths import has_path, value_at
+from ....experiments.paths import has_path, owner_at, value_at
 from ....experiments.supplied import hidden_fields
 from ....parts.schedule.clients_per_round import PER_ROUND
 from ...kit import field_texts
@@ -48,13 +48,13 @@ def is_number(e: Experiment, path: str) -> bool:
     """Whether a path holds a number, or None in place of one."""
     if not has_path(e, path):
         return False
-    value, kinds = value_at(e, path), _kinds(e, path)
+    value, kinds = value_at(e, path), kinds_at(e, path)
     return type(value) in (int, float) or value is None and bool(kinds) and {*kinds} <= {int, float}
 
 
 def is_whole(e: Experiment, path: str) -> bool:
     """Whether the number at a path takes only whole values."""
-    kinds = _kinds(e, path) or [type(value_at(e, path))]
+    kinds = kinds_at(e, path) or [type(value_at(e, path))]
     return int in kinds and float not in kinds
 
 
@@ -113,8 +113,7 @@ def _ladder(anchor: float) -> list[float]:
 
 
 def _owner(e: Experiment, path: str) -> tuple[Any, str]:
-    parent, _, name = path.rpartition(".")
-    owner = value_at(e, parent) if parent else e
+    owner, name = owner_at(e, path)
     if getattr(owner, "holds_setting", "") and name not in type(owner).model_fields:
         owner = getattr(owner, "optimiser_in_force", owner)
     return owner, name
@@ -126,6 +125,7 @@ def _field(e: Experiment, path: str) -> FieldInfo | None:
     return (getattr(type(owner), "model_fields", {}) | keywords).get(name)
 
 
-def _kinds(e: Experiment, path: str) -> list[Any]:
+def kinds_at(e: Experiment, path: str) -> list[Any]:
+    """The types that a field admits, other than None."""
     field = _field(e, path)
     return [kind for kind in members(field.annotation) if kind is not type(None)] if field else []

@@ -160,13 +160,12 @@ class Settings(traitlets.HasTraits):
         with self.mutex:
             self.last = ""
             # A value that has only followed is no part of the request, and must follow again.
-            followed = {path[1:]: now for path, now in differences(self.choices.experiment, self.experiment, "")}
+            followed = dict(differences(self.choices.experiment, self.experiment))
             unchanged = [path for path, now in followed.items() if has_path(e, path) and value_at(e, path) == now]
             chosen = e.changed(**{path: value_at(self.choices.experiment, path) for path in unchanged})
             explained = (each for each in self._explanations(e) if each.experiment == chosen)
             self.restore(replace(next(explained, None) or Choices(chosen, fixed=self.fixed), is_followed=True))
-            moved = {path[1:]: value for path, value in differences(self.experiment, e, "")}
-            self.submit({path: value for path, value in moved.items() if path in stated})
+            self.submit({path: value for path, value in differences(self.experiment, e) if path in stated})
 
     def resolve(self, e: Experiment) -> None:
         """Take a way out of a conflict. What came with a replaced entry leaves, and dependent settings follow."""

@@ -11,7 +11,7 @@ from ....core.spec.problem import Problem, problems_of
 from ....experiments.editing import edit
 from ....experiments.experiment import Experiment, Unchecked
 from ....experiments.methods.identity import USUAL as USUAL
-from ....experiments.paths import value_at
+from ....experiments.paths import has_path, value_at
 from ....experiments.supplied import supplied_in
 from .language_model import following
 
@@ -112,10 +112,7 @@ def _has(e: Experiment, path: str, choice: Any, extended: bool = False) -> bool:
     """Whether an experiment has at a path the part that was chosen, or last added, or if `extended` a subclass."""
     choice = choice[-1] if isinstance(choice, list) and choice else choice
     name = choice.get("part") if isinstance(choice, dict) else getattr(choice, "name", choice)
-    try:
-        there = value_at(e, path)
-    except (AttributeError, IndexError):
-        return False
+    there = value_at(e, path) if has_path(e, path) else None
     parts = [part for part in (there if isinstance(there, tuple) else (there,)) if isinstance(part, Part)]
     if extended:
         return isinstance(name, str) and name in [vars(cls).get("name") for each in parts for cls in type(each).mro()]

@@ -16,7 +16,7 @@ from ....engine.build_world import rows_of
 from ....engine.plan import examined
 from ....experiments.experiment import Experiment
 from ....experiments.methods.recipes import is_adapter_recipe, untrained_base
-from ....experiments.paths import value_at
+from ....experiments.paths import owner_at, value_at, within
 from ....parts.net.base import Net
 from ....parts.task.benchmarks.downloadable import Downloadable
 from .main_controls import controls
@@ -137,12 +137,12 @@ def _default_at(e: Experiment, path: str) -> Any:
     """The default of the field at a dotted path."""
     if path == BATCH:
         return value_at(USUAL, path)
-    owner, _, name = path.rpartition(".")
-    return type(value_at(e, owner)).model_fields[name].get_default(call_default_factory=True)
+    owner, name = owner_at(e, path)
+    return type(owner).model_fields[name].get_default(call_default_factory=True)
 
 
 def _is_free(e: Experiment, path: str, explicit: Collection[str]) -> bool:
-    if "." not in path or any(f"{path}.".startswith(f"{other}.") for other in explicit):
+    if "." not in path or any(within(path, other) for other in explicit):
         return False
     try:
         return bool(value_at(e, path) == _default_at(e, path))
