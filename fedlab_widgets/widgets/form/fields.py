@@ -238,6 +238,8 @@ class PartField(SlotField):
         return [self.body] if self.body else []
 
     def _choice(self, key: str) -> Any:
+        if key == NOTHING:
+            return None
         return self.host.settings.supplied(self.base.slot).get(key) or begun(self.base.slot, key)
 
     def show(self, value: Part | None) -> None:
@@ -255,7 +257,7 @@ class PartField(SlotField):
     def _typed(self, key: str) -> None:
         choice = self.kind.read(key)
         self.also = None, ""
-        kept = None if isinstance(choice, Part) else self._kept(choice)
+        kept = self._kept(choice) if isinstance(choice, dict) else None
         note = ""
         if kept is None or self.host.submit_all({self.path: kept}, self.path, waits=False):
             note = self.host.choose({self.path: choice}, self.path)
@@ -265,9 +267,8 @@ class PartField(SlotField):
         self.also = self.kind.write(now), note
         self.show(now)
 
-    def _kept(self, choice: Any) -> dict | None:
+    def _kept(self, chosen: dict[str, Any]) -> dict | None:
         """The choice with what the user has set in the part before and this one has as well: 50 clients stay 50."""
-        chosen = dict(choice) if isinstance(choice, dict) else {"part": choice}
         cls, old = catalogue(self.base.slot).get(chosen["part"]), value_at(self.host.experiment, self.path)
         if cls is None or old is None:
             return None

@@ -12,14 +12,14 @@ import ipywidgets as w
 from ...core.language import translate, translate_label
 from ...core.spec.part import Part
 from ...experiments.experiment import Experiment
-from ...experiments.paths import value_at
+from ...experiments.paths import slot_path, value_at
 from ...experiments.remedies import remedies, taken_out
 from ..kit import field_texts
 from ..kit.closing import close_all
 from ..kit.controls import Kind
 from ..kit.field_types import NOTHING, begun
 from ..kit.menu import Mark, Menu
-from ..state.settings.menu_entries import offered, place_of
+from ..state.settings.menu_entries import offered
 from .fields import Body, Field, Node, SlotField
 from .form_state import FormState
 from .menu_choices import choice_marks, status, told
@@ -110,7 +110,7 @@ class Remedies(Node):
         """Put a remedy in the place of a block's; what was set besides."""
         e, cls = self.host.experiment, offered()[name]
         old = self.without([block.place]) if block.place else {}
-        at, value = place_of(cls), begun(cls.slot, name)
+        at, value = slot_path(cls.slot), begun(cls.slot, name)
         changes = {**old, at: self.beside(block, at, value)}
         also = self.host.choose(changes, block.path)
         if block.path not in self.host.waiting:
@@ -203,7 +203,7 @@ class Remedy(SlotField):
             bare.settings.submit(self.owner.without([self.place]))
         marks: dict[str, Mark] = {}
         for name in (name for _, name in self.control.options if name not in (NOTHING, self.control.value)):
-            at = place_of(offered()[name])
+            at = slot_path(offered()[name].slot)
             held = value_at(bare.experiment, at)
             marks |= choice_marks(bare, at, {name: [*held, name] if isinstance(held, tuple) else name})
         return marks

@@ -25,6 +25,7 @@ from ...experiments.paths import has_path, slot_path, value_at
 from ...runs.preparation import ready
 from ..kit import field_texts
 from ..kit.explain import files
+from ..kit.field_types import required_values
 from ..state.baselines import baselines_for
 from ..state.run_options import RunOptions, short_options
 from ..state.settings.advice import more_clients
@@ -289,11 +290,8 @@ class Search(anywidget.AnyWidget):
 
     def _set_part(self, cls: type[Part]) -> str:
         from ...experiments.wishes.wish import with_part
-        from ..kit.field_types import begun
 
-        start = begun(cls.slot, cls.name)
-        fields = {name: value for name, value in start.items() if name != "part"} if isinstance(start, dict) else {}
-        return self._grant(lambda experiment: with_part(experiment, cls, **fields))
+        return self._grant(lambda experiment: with_part(experiment, cls, **required_values(cls)))
 
     def _show_setting(self, key: str) -> str:
         """Reveal a slot or field. For a field that no current part has, offer the parts that have it."""

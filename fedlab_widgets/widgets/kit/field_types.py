@@ -78,9 +78,12 @@ def start(cls: type[BaseModel], name: str) -> Any:
     return {bool: False, str: ""}.get(kind, ())
 
 
-def begun(slot: str, choice: str) -> Any:
-    """A part by its name, with something in the fields that have no default."""
-    name = meant(choice)
+def required_values(cls: type[BaseModel]) -> dict[str, Any]:
+    """Something for each field that has no default."""
+    return {name: start(cls, name) for name, field in cls.model_fields.items() if field.is_required()}
+
+
+def begun(slot: str, name: str) -> dict[str, Any]:
+    """The fields of a part that is chosen by its name. The experiment refuses an unknown one."""
     cls = catalogue(slot).get(name)
-    needs = {n: start(cls, n) for n, f in cls.model_fields.items() if f.is_required()} if cls else {}
-    return {"part": name, **needs} if needs else name
+    return {"part": name, **(required_values(cls) if cls else {})}

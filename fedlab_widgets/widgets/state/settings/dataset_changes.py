@@ -20,7 +20,7 @@ from ....parts.partition.dirichlet import Dirichlet
 from ....parts.partition.iid import IID
 from ....parts.task.base import Task
 from ....parts.task.recommendation import Recommendation
-from ...kit.field_types import begun
+from ...kit.field_types import begun, required_values
 from .language_model import following
 from .partition_preview import Preview
 from .quick_starts import STARTS
@@ -50,10 +50,9 @@ def task_of(entry: str | Task) -> Task | None:
     """The task for an entry of the menu; None if it cannot be made, which choosing it then reports."""
     if isinstance(entry, Task):
         return entry
-    chosen = begun("task", entry)
-    fields = dict(chosen) if isinstance(chosen, dict) else {"part": chosen}
     try:
-        task = catalogue("task")[fields.pop("part")](**fields)
+        cls = catalogue("task")[entry]
+        task = cls(**required_values(cls))
     except Exception:  # noqa: BLE001   a user's task may raise anything
         return None
     return task if isinstance(task, Task) else None

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any, Literal, get_args, get_origin
 
 from ....core.spec.auto import AUTO
-from ....core.spec.part import Part
+from ....core.spec.part import Part, catalogue
 from ....experiments.experiment import Experiment
 from ....experiments.paths import has_path, owner_at, value_at, within
 from ....experiments.remedies import remedies
@@ -71,7 +71,7 @@ def entries(e: Experiment, path: str) -> list[Entry]:
 def value_of(e: Experiment, path: str, typed: Any) -> Any:
     """What an entry or a typed number stands for. Anything else is returned as it is, for the experiment to refuse."""
     if isinstance(value := value_at(e, path), Part):
-        return begun(value.slot, typed)
+        return begun(value.slot, typed) if typed in catalogue(value.slot) else typed
     if options := _options(e, path):
         return next((option for option in options if str(option) == typed), typed)
     if typed in ("", AUTO) and path in USUAL.automatic:

@@ -17,7 +17,6 @@ from ....experiments.labels import (
     part_group_label,
     part_paper,
 )
-from ....experiments.paths import slot_path
 from ....parts.encode.secure_sum import SecureAggregation
 from ...kit import field_texts
 from ...kit.field_types import members
@@ -113,11 +112,6 @@ def offered() -> dict[str, type[Part]]:
             if cls.fair_between and (slot, name) not in field_texts.NOT_BY_HAND:
                 found[name] = cls
     return found
-
-
-def place_of(cls: type[Part]) -> str:
-    """Where a part stands in an experiment."""
-    return slot_path(cls.slot)
 
 
 def entry_of(key: str, value: str) -> type[Part] | Recipe | None:
