@@ -181,8 +181,7 @@ def _applied(e: Experiment, new: Sequence[Choice], fixed: Mapping[str, Any]) -> 
     if all(each.is_edit for each in new):
         changes = {each.key: each.value for each in new}
         edited, reason = tried(e, changes, fixed)
-        if edited and edited.partition != e.partition:
-            edited = _without_departed(edited, fixed)
+        edited = edited and _without_departed(e, edited, fixed)
         found = Derivation(edited or e, tuple(new), None if edited else Refusal(changes, reason))
     else:
         found = _derived(e, new, fixed)
@@ -208,13 +207,11 @@ def _derived(start: Experiment, choices: Sequence[Choice], fixed: Mapping[str, A
         e = new or e
         if new is None:
             refusal = Refusal(refusal.changes | changes, refusal.reason) if refusal else Refusal(changes, reason)
-    if e.partition != start.partition:
-        e = _without_departed(e, fixed)
-    return Derivation(e, tuple(each for each in choices if each in applied), refusal)
+    return Derivation(_without_departed(start, e, fixed), tuple(each for each in choices if each in applied), refusal)
 
 
-def _without_departed(e: Experiment, fixed: Mapping[str, Any]) -> Experiment:
-    changes = client_roles.departed(e)
+def _without_departed(start: Experiment, e: Experiment, fixed: Mapping[str, Any]) -> Experiment:
+    changes = client_roles.departed(e) if e.partition != start.partition else {}
     return (tried(e, changes, fixed)[0] or e) if changes else e
 
 
