@@ -6,7 +6,6 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from ...core.errors import BadInput
-from ...core.spec.sharing import on_setting
 from ...experiments.editing import replace
 from ...experiments.experiment import Experiment
 from ...experiments.methods.identity import baseline_name
@@ -41,8 +40,7 @@ def _fedavg(e: Experiment) -> dict[str, Any]:
     plain = {slot: getattr(USUAL, slot) for slot in TRAINING} | {"probe": (), "schedule": setting.schedule}
     if setting.partition.splits_columns:
         plain["partition"] = IID()
-    local = on_setting(USUAL.local, setting.local, USUAL.local) if setting.local.protected_unit else setting.local
-    return plain | {"net": setting.net, "local": local}
+    return plain | {"net": setting.net, "local": without_dp_sgd(setting.local) or setting.local}
 
 
 def _centralised(e: Experiment) -> dict[str, Any]:

@@ -37,6 +37,11 @@ def test_every_example_has_a_baseline_on_the_same_data(example):
     assert baseline.changed(name=e.name) != e and baseline.partition.clients == e.partition.clients
 
 
+@pytest.mark.parametrize("key", ["no privacy", "fedavg", "centralised"])
+def test_a_baseline_of_private_adam_trains_with_adam(key):
+    assert baseline_of(ATTACKED.changed(local=fl.Adam(lr=0.01).private(3)), key).local == fl.Adam(lr=0.01)
+
+
 @pytest.mark.slow
 def test_examples_are_compared_with_their_own_baseline_not_with_each_other(tmp_path):
     lab = fl.Lab(out=tmp_path, name=str(tmp_path), fixed={"rounds": 2})
