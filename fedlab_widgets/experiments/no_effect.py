@@ -11,13 +11,15 @@ from typing import TYPE_CHECKING
 
 from ..core.spec.part import Part, Spec, paths_in
 from ..core.spec.problem import Problem, UnusedSetting, refuse
+from ..core.spec.sharing import in_setting
 from ..core.user_code.user_objects import is_custom_class, user_defines
 from .changes import OPTIMISER
-from .paths import has_path, value_at
 
 if TYPE_CHECKING:
     from ..engine.plan import Plan
     from .experiment import Experiment
+
+ON_UPDATES = ("encode", "privatise", "aggregate", "server")
 
 
 def refuse_ineffective(plan: Plan, varied: Collection[str] = ()) -> None:
@@ -36,39 +38,22 @@ def ineffective(e: Experiment, clients: int | None) -> Iterator[Problem]:
 
             hooks = [name for name in dir(type(part)) if callable(getattr(type(part), name, None))]
             yield from (Problem.of(text, path) for text in uncalled_functions(type(part), hooks))
-    yield from _beside_baseline(e)
     if clients and not e.distribute.pools:  # centralised training is a baseline of any clients
         for path, part in paths_in(e):
             yield from (Problem.of(problem, path) for problem in part._ineffective(e, clients))
 
 
-def _beside_baseline(e: Experiment) -> Iterator[Problem]:
-    if e.distribute.shares_weights:
-        return
-    from .methods.choices import idle_slots  # other runs need not load the methods
-
-    for slot in idle_slots(e):
-        if (part := getattr(e, slot)) != type(e).model_fields[slot].default:
-            text = f"{slot} = {part!r:.60} has no effect, because this baseline sends no updates"
-            yield Problem(text, f"set {slot} to None", slot, [{slot: None}])
-
-
-def ineffective_in_all(e: Experiment, clients: int, rows: Collection[Experiment]) -> Iterator[Problem]:
-    """Like `ineffective` for one of a sweep's rows, which may hold a value that only another row uses."""
-    for problem in ineffective(e, clients):
-        path = problem.paths[0]
-        alike = (row for row in rows if has_path(row, path) and value_at(row, path) == value_at(e, path))
-        if not isinstance(problem, UnusedSetting) or not any(_uses(row, path, clients) for row in alike):
-            yield problem
-
-
-def _uses(e: Experiment, path: str, clients: int) -> bool:
-    is_idle = any(problem.paths[0] == path for problem in ineffective(e, e.stated_clients or clients))
-    return not is_idle and (e.active_attack is not None or not path.startswith("attack."))
+def idle_slots(e: Experiment) -> tuple[str, ...]:
+    """The slots that have no effect on a baseline, which sends no updates. Other local training may send messages."""
+    trains_alone = not e.distribute.shares_weights and in_setting(e.local) and not e.local.corrections
+    return ON_UPDATES if e.distribute.pools or trains_alone else ()
 
 
 def inactive_fields(e: Experiment) -> Iterator[tuple[UnusedSetting, bool]]:
     """Yield each field that the other settings make irrelevant, and whether the user has set it nevertheless."""
+    for slot in idle_slots(e):
+        unused = _unused(e, "", slot, "on a baseline that sends no updates", "choose another method")
+        yield unused, getattr(e, slot) != type(e).model_fields[slot].default
     if e.evaluate.patience is None:
         yield _needing(e.evaluate, "evaluate", "min_delta", "evaluate.patience")
     if e.adaptation_steps is None:
@@ -108,6 +93,6 @@ def _switched_off(part: Part, path: str) -> Iterator[tuple[str, tuple[UnusedSett
 
 
 def _unused(spec: Spec, path: str, name: str, reason: str, fix: str, *switch: str) -> UnusedSetting:
-    at, default = f"{path}.{name}", type(spec).model_fields[name].default
+    at, default = f"{path}.{name}".removeprefix("."), type(spec).model_fields[name].default
     text = f"{at} = {getattr(spec, name)!r:.60} has no effect {reason}"
     return UnusedSetting(text, f"{fix}, or leave it at its default of {default!r}", (at, *switch), [{at: default}])

@@ -13,7 +13,7 @@ from ..core.spec.aliases import renamed
 from ..core.spec.part import Spec, paths_in
 from ..core.spec.size_limits import check_size
 from ..experiments.experiment import Experiment
-from ..experiments.methods.choices import idle_slots
+from ..experiments.no_effect import idle_slots
 from ..experiments.path_aliases import depends_on_parts, our_path, own_paths, rooted, sampler_for
 from ..experiments.paths import has_path
 from ..parts.partition.base import unpooled

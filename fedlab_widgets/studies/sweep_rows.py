@@ -10,7 +10,7 @@ from typing import Any
 
 from ..core.errors import BadInput
 from ..core.spec.aliases import renamed
-from ..core.spec.problem import refuse
+from ..core.spec.problem import Problem, UnusedSetting, refuse
 from ..core.text import listed
 from ..core.user_code.user_objects import refreshed
 from ..engine.execution.executors import Executor
@@ -18,8 +18,9 @@ from ..experiments.automatic import automatic_changes
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
 from ..experiments.methods.algorithm import as_method
-from ..experiments.no_effect import ineffective_in_all
+from ..experiments.no_effect import ineffective
 from ..experiments.path_aliases import our_path
+from ..experiments.paths import has_path, value_at
 from ..runs.preparation import ready
 from ..runs.quick_try import cut
 from ..runs.report.primary_metric import PrimaryMetric
@@ -148,6 +149,20 @@ class Rows:
             having = rows_with(self.cells, path, self._keys, self.setting)
             if without := dict.fromkeys(self._title(names) for names in self.cells if names not in having):
                 yield f"{path_label(self.setting, path)} does not apply to {listed([*without])}."
+
+
+def ineffective_in_all(e: Experiment, clients: int, rows: Collection[Experiment]) -> Iterator[Problem]:
+    """Like `ineffective` for one of a sweep's rows, which may hold a value that only another row uses."""
+    for problem in ineffective(e, clients):
+        path = problem.paths[0]
+        alike = (row for row in rows if has_path(row, path) and value_at(row, path) == value_at(e, path))
+        if not isinstance(problem, UnusedSetting) or not any(_uses(row, path, clients) for row in alike):
+            yield problem
+
+
+def _uses(e: Experiment, path: str, clients: int) -> bool:
+    is_idle = any(problem.paths[0] == path for problem in ineffective(e, e.stated_clients or clients))
+    return not is_idle and (e.active_attack is not None or not path.startswith("attack."))
 
 
 @contextmanager

@@ -23,7 +23,6 @@ from ..engine.metrics.evaluation import accuracies, measure
 from ..engine.metrics.scoring import spread
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
-from ..experiments.no_effect import ineffective_in_all
 from ..runs.preparation import ready, reopened
 from ..runs.report.headline_metric import PERSONAL
 from ..runs.report.primary_metric import client_history
@@ -34,7 +33,7 @@ from .run_scores import run_scores, scored
 from .sweep_aliases import MOST, rows_with
 from .sweep_methods import METHOD
 from .sweep_record import Read
-from .sweep_rows import blaming, up_to_date
+from .sweep_rows import blaming, ineffective_in_all, up_to_date
 from .sweep_table import Names, counts_text
 from .tune import NOT_COVERED, SEEDS, excludes_clients, for_trial, require_validation, separate_seeds, trial_seeds
 

@@ -174,7 +174,6 @@ def test_a_fraction_of_the_clients_follows_their_number(fraction, clients, count
         ({"method": fl.FedBuff(), "privatise": fl.CentralDP()}, fl.Synchronous),
         ({"schedule": {"part": "BufferedAsync", "dropout": 0.1}}, fl.Synchronous),
         ({"schedule": "Synchronus"}, fl.Synchronous),
-        ({"encode": None}, fl.Uncompressed),
         ({"privatise": "dp"}, fl.CentralDP),
         ({"privatise": "correlated_noise", "schedule__sampler": fl.PoissonSampler(0.5)}, fl.PoissonSampler),
     ],

@@ -18,12 +18,12 @@ from ..changes import FROM_METHOD
 from ..editing import replace
 from ..experiment import Experiment, Unchecked, part_key
 from ..incompatibilities import misfits
+from ..no_effect import ON_UPDATES
 from .algorithm import ADDITIONS, as_method
 from .identity import USUAL, core_method
 from .swap import separate
 
 CHOICE_SLOTS = (*sorted(ADDITIONS), "personalise")
-ON_UPDATES = ("encode", "privatise", "aggregate", "server")
 
 
 def chosen_parts(e: Experiment) -> dict[str, Any]:
@@ -97,11 +97,6 @@ def omitted_by_baseline(e: Experiment, pools: bool) -> dict[str, Any]:
     if e.attack and not implements(e.attack, "poison"):
         omitted["attack"] = None
     return omitted
-
-
-def idle_slots(e: Experiment) -> tuple[str, ...]:
-    """The slots that have no effect, because the method is a baseline that sends no updates."""
-    return () if e.distribute.shares_weights or as_method(without_choices(e).method)._federates else ON_UPDATES
 
 
 def _inseparable(e: Experiment) -> set[str]:

@@ -11,6 +11,7 @@ from ...core.language import numerals, speaking, translate
 from ...core.spec.part import Part, Spec
 from ...experiments.experiment import Experiment
 from ...experiments.labels import method_label
+from ...experiments.no_effect import ON_UPDATES
 from ...experiments.paths import owner_at, value_at
 from ...experiments.remedies import remedies
 from ...parts.network.base import Network
@@ -73,6 +74,8 @@ class Section:
             for node in self.nodes:
                 node.show(e.name if node.path == "method" else value_at(e, node.path))
                 node.mark(waits)
+                if node.path in ON_UPDATES:   # a baseline sends none
+                    node.lock(self.host.locked or node.path in self.host.hidden)
         # A line of one setting is there because the user has asked to see it.
         self.inside.children = boxes_of(self.host, self.nodes) or [node.box for node in self.nodes]
         with speaking(self.host.language):

@@ -48,7 +48,7 @@ def visible(form):
 
     fields = form.fields()
     shown = set().union(*(widgets(section.inside) for section in form.sections.values()))
-    return {field.path: field for field in fields if field.control in shown}
+    return {field.path: field for field in fields if field.control in shown and not field.control.disabled}
 
 
 def enter(field, value):

@@ -13,6 +13,7 @@ from ....core.spec.part import Part, built_in_name
 from ....experiments.experiment import Experiment
 from ....experiments.labels import EXAMPLES, method_label
 from ....experiments.methods.identity import label_of_parts
+from ....experiments.no_effect import idle_slots
 from ....experiments.paths import clients_path, has_path, value_at, within
 from ....experiments.remedies import remedies
 from ....parts.attack.base import attacker_count
@@ -80,17 +81,18 @@ def controls(e: Experiment, clients: int | None) -> dict[str, Control]:
     method = translate("FedAvg (example)") if e.name in EXAMPLES else translate_label(method_label(e.name))
     method = translate_label(label_of_parts(e)) or method
     own = "" if built_in_name(e.local) else OWN + menu_key(e.local)
+    is_baseline = bool(idle_slots(e)) and (e.aggregate, e.encode) == (USUAL.aggregate, USUAL.encode)
     return {
         "task": _menu("task", e.task), "clients": Control("number", clients, count),
         "participation": _participation(e, clients), "partition": _menu("partition", e.partition),
         "parameter": parameter_control(e.partition), "rounds": Control("number", e.rounds, "rounds"),
         "method": Control("menu", own or e.name, "name", field_texts.title(e.local) if own else method),
-        "aggregate": _menu("aggregate", e.aggregate),
+        "aggregate": _menu("" if is_baseline else "aggregate", e.aggregate),
         "fairness": Control("menu", "+".join(part.name for part in mitigations), "fairness",
                             " + ".join(field_texts.title(part) for part in mitigations) or field_texts.title(None)),
         **_privacy(e, private_at, private), "epsilon": _epsilon(private_at, private),
         "attack": _menu("attack", e.attack), "epochs": _epochs(_optimiser(e)),
-        "encode": _compression(e.encode),
+        "encode": _compression(e.encode, is_baseline),
         "malicious": Control("number", _percent(share), "attack.malicious", unit="%")} | _built_in_privacy(e, private)
 
 
@@ -145,9 +147,9 @@ def _privacy(e: Experiment, at: str, private: Part | None) -> dict[str, Control]
     return shown
 
 
-def _compression(codec: Part) -> Control:
-    """Read-only while the codec is a privacy mechanism."""
-    if codec.name in PRIVATE_ELSEWHERE:
+def _compression(codec: Part, is_baseline: bool) -> Control:
+    """Read-only while the codec is a privacy mechanism, or no updates are sent."""
+    if codec.name in PRIVATE_ELSEWHERE or is_baseline:
         return Control("menu", "", text="–")
     return _menu("encode", None if codec == USUAL.encode else codec)
 
