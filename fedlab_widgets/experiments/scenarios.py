@@ -24,6 +24,7 @@ def scenario_of(entry: Entry) -> Scenario | None:
         The scenario, or None if the entry has none.
 
     Example:
+        >>> from fedlab_widgets.experiments.recipes import BOOK
         >>> scenario_of(BOOK["scaffold"]).baseline_label, scenario_of(BOOK["fedavg"])
         ('FedAvg', None)
     """
@@ -45,6 +46,7 @@ def experiments_of(entry: Entry) -> tuple[Experiment, Experiment]:
         BadInput: If the entry has no scenario, or its settings are invalid.
 
     Example:
+        >>> from fedlab_widgets.experiments.recipes import BOOK
         >>> [experiment.name for experiment in experiments_of(BOOK["scaffold"])]
         ['scaffold', 'scaffold-baseline']
     """

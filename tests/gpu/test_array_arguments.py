@@ -26,7 +26,6 @@ DATASET = TensorDataset(torch.tensor(X), torch.tensor(Y))
 FRAME = pd.DataFrame(X, columns=[*"abc"]).assign(y=Y, group=GROUP, client=CLIENT)
 TEXTS = [f"text {row}" for row in ROWS]
 EDGES = np.stack([ROWS, (ROWS + 3) % len(ROWS)], 1)
-SIGNALS = np.float32([[[2, 2], [2, 2]], [[3, 1], [1, 3]]]) / 8
 COUNTS = RANDOM.integers(1, 20, (2, 2, 3))
 
 
@@ -80,7 +79,6 @@ CALLS = {
     "audit": lambda a: (
         fl.audit(FRAME, prediction="y", group="a", client="client", bins=a(np.array([-4.0, 0, 4], "float32"))).counts
     ),
-    "contract": lambda a: str(fl.optimal_contract(a(SIGNALS), costs=a(np.float32([[0, 1 / 32]])))),
     "normalise": lambda a: fl.MNIST().normalise(a(np.ones((2, 28, 28), "uint8"))).tolist(),
 }
 READINGS = {

@@ -55,6 +55,9 @@ def hooks_run(parent):
             return getattr(parent, hook)(self, *arguments)
         return call
 
+    if "local" in parent().parts:   # another part does the training, so no hook could run
+        assert setting().problems(method=subclass(parent, after=spy("after"))())
+        return
     for hooks in (HOOKS, ["after"]):   # some parents have no place for the others
         with warnings.catch_warnings(record=True, action="always") as caught:
             changes = {"method": subclass(parent, **{hook: spy(hook) for hook in hooks})()}
@@ -65,7 +68,7 @@ def hooks_run(parent):
         assert called == (set() if told else {*hooks})
         if called:
             break
-    assert called or "local" in parent().parts or setting().problems(method=parent(local=subclass(fl.Method)()))
+    assert called or setting().problems(method=parent(local=subclass(fl.Method)()))
     for name in parent._targets():   # a subclass may give an argument another default
         if type(default := getattr(parent(), name)) is float:
             value = default / 2 or 0.5

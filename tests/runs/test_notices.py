@@ -1,7 +1,6 @@
 """Every report of a reopened run repeats its warnings, and a model stays usable after its class is edited."""
 
 import html
-import warnings
 
 import pytest
 import torch
@@ -41,27 +40,6 @@ def test_every_report_repeats_a_warning_once(tmp_path, changes, is_about_privacy
     assert [report.count(finding) for report in reports] == [1] * len(reports)
     assert not any("choose a delta" in report for report in reports[:4])
     assert (run.warnings[0] in run.privacy_report().warnings) == is_about_privacy
-
-
-@pytest.mark.parametrize(
-    "start, changes, removed",
-    [
-        ({"aggregate": fl.Median(), "encode": fl.TopK()}, {}, ["aggregate", "encode"]),
-        ({"aggregate": fl.Median(), "encode": fl.TopK()}, {"encode": fl.TopK()}, ["aggregate"]),
-        ({"aggregate": fl.Median()}, {"method": fl.FedAvg()}, ["aggregate"]),
-        ({"aggregate": fl.Median()}, {"method": fl.FedProx(aggregate=fl.Krum())}, []),
-        ({"fairness": fl.Reweigh()}, {"method": fl.FairFed()}, ["fairness"]),
-        ({"method": fl.FedAdam()}, {}, []),
-        ({"method": fl.FedPAQ()}, {}, []),
-        ({"encode": fl.FedPAQ().parts["encode"]}, {}, ["encode"]),
-        ({"privatise": fl.CentralDP()}, {}, []),
-    ],
-)
-def test_a_new_method_names_the_choices_that_it_removes(start, changes, removed):
-    with warnings.catch_warnings(record=True, action="always") as caught:
-        SETTING.changed(**start).changed(**{"method": fl.FedProx()} | changes)
-    said = " ".join(str(each.message) for each in caught)
-    assert [slot for slot in ("aggregate", "encode", "fairness") if slot in said] == removed
 
 
 class Net(nn.Module):

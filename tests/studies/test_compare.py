@@ -120,7 +120,7 @@ def test_the_users_conditions_stay_in_every_cell():
     base = fl.Experiment(attack=fl.SignFlip(), aggregate=fl.Median(), local=fl.SGD(lr=0.3, epochs=2))
     for name in ("fedavg", "scaffold", "ditto", "fedadam"):
         e = changed(base, {"method": name})
-        assert (e.task, e.attack, e.aggregate) == (base.task, base.attack, fl.recipe(name).aggregate)
+        assert (e.task, e.attack, e.aggregate) == (base.task, base.attack, base.aggregate)
         assert (e.local.lr, e.local.epochs) == (0.3, 2)
     tuned = fl.recipe("krum").changed(**{"local.lr": 0.3})
     assert changed(tuned, {"method": "krum"}) == tuned and changed(tuned, {"method": "fedavg"}).aggregate == fl.Mean()

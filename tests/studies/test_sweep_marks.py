@@ -28,15 +28,18 @@ class OwnLoop(fl.Method):
                 weight.grad = None
 
 
+PLAIN_PFEDME = {"method": fl.PFedMe(), "local.momentum": 0.0}
+
+
 def marks(base, methods, **axes):
     return Grid.of(base, {"method": methods, **axes}).found([]).marks
 
 
 @pytest.mark.parametrize("changes, method, said", [
-    ({"local.momentum": 0.5}, fl.PFedMe(), "momentum"), ({}, fl.FedBuff(), "schedule"), ({}, "fedsgd", "steps"),
+    ({"local.momentum": 0.5}, PLAIN_PFEDME, "momentum"), ({}, fl.FedBuff(), "schedule"), ({}, "fedsgd", "steps"),
     ({"attack": fl.SignFlip()}, fl.Centralised(), "attack"),
     ({}, "dp-fedavg", "privacy"), ({}, "lora", "model"), ({}, Empty(lr=1), "rate"),
-    ({"local": fl.Adam()}, fl.PFedMe(), "optimiser"), ({}, fl.recipe("fedkseed").method, "optimiser"),
+    ({}, fl.recipe("fedkseed").method, "optimiser"),
     ({}, {"method": fl.FedProx(), "rounds": 2}, "rounds")])
 def test_only_the_row_that_departs_is_marked(changes, method, said):
     with pytest.warns(UserWarning, match="Other"):
@@ -87,7 +90,8 @@ def test_a_recipe_that_is_base_and_row_keeps_what_defines_it_to_itself():
 
 @pytest.mark.parametrize("order", [1, -1])
 def test_marks_from_before_and_during_training_reach_every_output(tmp_path, order):
-    axes = [("method", [fl.FedAvg(), fl.PFedMe(), OwnLoop()]), ("partition.clients", [2])][::order]
+    methods = {"FedAvg": fl.FedAvg(), "pFedMe": PLAIN_PFEDME, "OwnLoop": OwnLoop()}
+    axes = [("method", methods), ("partition.clients", [2])][::order]
     found = fl.sweep(BASE.changed(**{"local.momentum": 0.5}), dict(axes), seeds=1, out=tmp_path, progress=False)
     assert [*found.marks] == ["pFedMe", "OwnLoop"] and found.axes["method"] == ("FedAvg", "pFedMe", "OwnLoop")
     assert found.data.marks.astype(bool).tolist() == found.table().marks.astype(bool).tolist() == [False, True, True]

@@ -14,8 +14,6 @@ from numpy.typing import ArrayLike
 
 import fedlab_widgets as fl
 
-from ...readers.user_arrays import as_array
-
 MOST_CELLS = 5000   # of the table of probabilities
 MOST_TERMS = 5_000_000   # of the incentive constraints
 
@@ -120,7 +118,7 @@ def _incentive_constraints(p: np.ndarray, costs: list[np.ndarray], mu: np.ndarra
 
 def _numbers(name: str, value: Any) -> np.ndarray:
     try:
-        array = as_array(value).astype(float)
+        array = np.asarray(value, dtype=float)
         if array.size and np.isfinite(array).all():
             return array
     except (TypeError, ValueError):

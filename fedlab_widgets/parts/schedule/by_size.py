@@ -65,7 +65,7 @@ class BySize(Sampler):
                           "schedule.sampler aggregate.denominator aggregate.weights")
 
     def _ineffective(self, e: Any, clients: int) -> Iterator[str]:
-        yield from too_many(self.m, len(e.participation(clients).eligible))
+        yield from too_many(self.m, e, clients)
         if user_defines(self, "draw") and not user_defines(self, "select"):
             yield f"a run does not call {type(self).__name__}.draw, which lacks the clients' sizes; override select"
 

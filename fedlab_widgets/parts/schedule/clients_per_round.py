@@ -21,9 +21,9 @@ def check_count(count: Any) -> None:
         )
 
 
-def too_many(count: int, eligible: int) -> Iterator[Problem]:
-    """The problem of a sampler whose field `m` exceeds the number of clients that may participate."""
-    if count > eligible:
+def too_many(count: int, e: Any, clients: int) -> Iterator[Problem]:
+    """The problem of a sampler whose `m` exceeds the stated clients. If the data count them, `m` is a maximum."""
+    if e.stated_clients and count > (eligible := len(e.participation(clients).eligible)):
         yield Problem(
             f"{PER_ROUND} = {count:,} (schedule.sampler.m) exceeds the {eligible:,} clients that may participate",
             "lower it, or add clients",

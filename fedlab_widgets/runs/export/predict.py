@@ -119,7 +119,11 @@ def input_batches(model: FinalModel, x: Any, group: Any) -> tuple[Iterator[tuple
     Each batch says whether it holds one sample twice, because a bare `squeeze()` would drop the axis of a single one.
     """
     net, task, shape = model.net, model.task, model.row_shape
-    x, group = without_tensors(x), without_tensors(group)
+    group = without_tensors(group)
+    if not model.backbone:
+        x = without_tensors(x)
+    elif isinstance(x, Tensor):   # a backbone tells images by their type
+        x = x.detach().cpu()
     if isinstance(net, TextReader) or task.has_byte_texts and not model.backbone:
         shape = [] if isinstance(net, TextReader) else shape   # a language model reads texts of any length
         x = _encoded(x, shape)

@@ -134,7 +134,7 @@ def test_bad_input(run):
             run.samples(**how)
     with pytest.raises(fl.BadInput, match="is not a prompt"):
         run.prompt()
-    for changes, said in (({"local": "sgd"}, "set local to 'flow_matching'"), ({"net": "mlp"}, "set net to 'flow_net'"),
+    for changes, said in (({"local": "sgd"}, "FlowMatching"), ({"net": "mlp"}, "FlowNet"),
                           ({"partition.clients": 65}, "1 to 64")):
         with pytest.raises(fl.BadInput, match=said):
             toy.plan_of(SMALL.changed(**changes))

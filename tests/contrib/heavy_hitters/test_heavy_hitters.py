@@ -231,8 +231,8 @@ def test_the_tree_beats_parties_alone_and_shows_what_it_keeps():
 
 def test_what_does_not_fit_is_refused_in_a_sentence():
     e = recipe("heavy-hitters").changed(**{"task.users": (50, 40), "task.rare": 20})
-    for changes, word in (({"net": "mlp"}, "prefix_tree"), ({"aggregate": "mean"}, "sum_by_item"),
-                          ({"local": "sgd"}, "prefix_extension"),
+    for changes, word in (({"net": "mlp"}, "PrefixTree"), ({"aggregate": "mean"}, "sum_by_item"),
+                          ({"local": "sgd"}, "PrefixExtension"),
                           ({"server": {"part": "server_sgd", "lr": 0.5}}, "lr 1"),
                           ({"privatise": "local_dp"}, "accepts values"), ({"rounds": 9}, "set rounds to 8"),
                           ({"local.step": 3}, "does not divide"), ({"net.width": 5}, "net.width"),

@@ -263,11 +263,10 @@ def test_liars_reverse_their_own_vote():
     ({"encode": encode.TopK()}, "encode"),
     ({"attack": fl.SignFlip()}, "attack = SignFlip accepts values"),
     ({"aggregate": fl.Krum()}, "aggregate = Krum accepts values"),
-    ({"local": fl.SGD()}, "server = ScoresByRank accepts ranks"),
+    ({"local": fl.SGD()}, "RankSGD"),
     ({"privatise": fl.CentralDP(), "aggregate": fl.Mean(weights="uniform", denominator="expected"),
       "schedule": fl.Synchronous(sampler=fl.PoissonSampler(q=0.5))}, "accepts values"),
 ], ids=lambda v: "-".join(v) if isinstance(v, dict) else "")
-@pytest.mark.filterwarnings("ignore:FRL was removed")
 def test_what_is_refused(changes, match):
     with pytest.raises(fl.BadInput, match=match):
         plan_of(**changes)

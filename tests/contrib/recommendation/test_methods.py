@@ -216,8 +216,8 @@ def test_a_users_own_module_is_ranked_with_its_local_layers(task, tmp_path):
 
 @pytest.mark.parametrize("name, changes, message", [
     ("federated-mf", {"task": fl.Digits()}, "needs interactions between users and items"),
-    ("federated-mf", {"net": fl.MLP()}, "set net to 'item_embeddings'"),
-    ("federated-mf", {"local": fl.SGD()}, "set local to 'implicit_mf'"),
+    ("federated-mf", {"net": fl.MLP()}, "ItemEmbeddings"),
+    ("federated-mf", {"local": fl.SGD()}, "ImplicitMF"),
     ("federated-mf", {"partition": fl.IID(clients=4)}, "set partition to 'natural'"),
     ("federated-mf", {"personalise": "fine_tune"}, "remove personalise"),
     ("g-rank", {"distribute": fl.Broadcast()}, "set distribute to 'LocalLayers'"),

@@ -248,7 +248,7 @@ def test_trimming_numbers_keeps_a_liar_out():
 
 
 def test_parts_that_do_not_go_together_say_so():
-    for changes, said in (({"local": fl.SGD()}, "set local to 'seeded_steps'"),
+    for changes, said in (({"local": fl.SGD()}, "SeededSteps"),
                           ({"server": fl.ServerMomentum()}, "server = ServerMomentum transforms them"),
                           ({"server.lr": 0.5}, "lr = 1"),
                           ({"distribute": fl.OwnModels(), "aggregate": fl.Gossip(), "schedule": fl.Synchronous()},

@@ -157,9 +157,9 @@ def test_adult_comes_back_with_its_names():
     ({"privatise.epsilon": 0.035}, r"supports (\d) marginals of 1,280 samples, but 3 are.* set net.marginals to \1"),
     ({"partition": fl.Dirichlet(clients=400, alpha=0.05, min_rows=0)}, "leaves client .* without samples"),
     ({"schedule": fl.Synchronous(dropout=0.1)}, "needs every silo in the first round"),
-    ({"local": "sgd"}, "local = SGD sends none; set local to 'marginal_counts'"),
+    ({"local": "sgd"}, "MarginalCounts"),
     ({"server": "server_sgd"}, "server = ServerSGD does not search for synthetic data; set server to 'genetic_search'"),
-    ({"net": fl.MLP()}, "net = MLP is not one"),
+    ({"net": fl.MLP()}, "SyntheticTable"),
     ({"privatise": "central_dp"}, "privatise = CentralDP accepts values, but local = MarginalCounts sends counts"),
 ])
 def test_what_does_not_fit_is_refused_with_the_way_out(task, changes, said):

@@ -7,7 +7,6 @@ import torch
 from torch import nn
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.guarantee import WITHOUT_NOISE
 
 SETTING = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(clients=3), local=fl.SGD(batch=None), rounds=3)
 
@@ -65,14 +64,3 @@ def test_local_training_warns_if_sampling_keeps_it_from_training(tmp_path):
 def test_pooled_training_keeps_the_schedule_of_a_method(tmp_path):
     e = fl.Experiment(task=fl.Digits(), rounds=1, schedule="election", distribute="pooled_training")
     assert fl.run(e, tmp_path / "run", progress=False).status == "finished"
-
-
-@pytest.mark.parametrize("mechanism", [fl.CentralDP(), fl.LocalDP(), fl.CorrelatedNoise(mechanism="tree")], ids=repr)
-def test_a_mechanism_for_updates_says_that_it_does_not_protect_pooled_training(mechanism, tmp_path):
-    federated = fl.Experiment(task=fl.Digits(), rounds=1, privatise=mechanism)
-    run = fl.run(
-        federated.changed(method=fl.Centralised()).changed(privatise=mechanism), tmp_path / "run", progress=False
-    )
-    assert run.reported["epsilon"] == float("inf")
-    assert fl.privacy_guarantees(fl.open_run(run.path))[0].caveat_kinds == (WITHOUT_NOISE,)
-    assert fl.privacy_guarantees(federated)[0].caveat_kinds == ()

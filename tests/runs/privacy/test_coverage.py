@@ -138,11 +138,13 @@ def test_a_good_score_stands_beside_no_unqualified_epsilon(method, mechanism, se
 
 def test_a_baseline_without_noise_has_no_finite_epsilon(setting):
     private = setting.changed(privatise=fl.CentralDP(noise_multiplier=1), rounds=1)
-    for method, is_finite in ((fl.FedAvg(), True), (fl.LocalOnly(), False), (fl.Centralised(), False)):
+    assert math.isfinite(fl.run(private, progress=False).reported["epsilon"])
+    for method in (fl.LocalOnly(), fl.Centralised()):
         e = private.changed(method=method)
-        run = fl.run(e, progress=False)
-        for epsilon in (fl.privacy_guarantees(e)[0].epsilon, run.history.epsilon.iloc[-1], run.reported["epsilon"]):
-            assert math.isfinite(epsilon) == is_finite
+        assert not fl.privacy_guarantees(e)
+        assert fl.run(e, progress=False).reported["epsilon"] is None
+        with pytest.raises(fl.BadInput, match="privatise"):
+            fl.run(e.changed(privatise=private.privatise), progress=False)
 
 
 def test_a_personalised_epsilon_is_not_compared_with_a_whole_one(setting):
@@ -161,7 +163,7 @@ def test_a_personalised_epsilon_is_not_compared_with_a_whole_one(setting):
         ({"method": "fedper"}, {"client": 0}, False),
         ({"fairness": fl.FairThresholds(scope="local")}, {"client": 0}, False),
         ({"fairness": fl.FairThresholds(scope="local")}, {"thresholds": False}, True),
-        ({"fairness": fl.FairThresholds(epsilon=0.01), "local": fl.SGD()}, {}, False),
+        ({"fairness": fl.FairThresholds(epsilon=0.01), "privatise": None}, {}, False),
     ],
 )
 def test_an_export_states_epsilon_for_what_it_holds(changes, options, states_epsilon):
