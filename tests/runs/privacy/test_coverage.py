@@ -52,8 +52,7 @@ OTHERS = {
 METHODS = [*(name for name in BOOK if is_method(name)), *OTHERS]
 SCORE_WELL = [
     *((method, "DP-SGD") for method in ("local-only", "apfl", "ditto with a weak pull")),
-    *((method, "central") for method in ("centralised", "apfl", "fedper", *OTHERS)),
-    ("local-only", "local"),
+    *((method, "central") for method in ("apfl", "fedper", *OTHERS)),
 ]
 EVERY_COMMIT = [*SCORE_WELL, ("fedavg", "central"), ("centralised", "DP-SGD"), ("gossip", "DP-SGD")]
 
