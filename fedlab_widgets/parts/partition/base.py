@@ -135,6 +135,18 @@ def unpooled(partition: Partition) -> Partition:
 Inner: Any = Annotated[slot(Partition), Field(description="the inner partition, which assigns samples to clients")]
 
 
+class FixedCount(Partition):
+    """Base class of partitions that divide the samples, or whole persons, among a given number of `clients`."""
+
+    _assigns_persons = True
+
+    if TYPE_CHECKING:   # each part has it as a field, with a range of its own
+        clients: int
+
+    def count(self, data: Data) -> int:
+        return self.clients
+
+
 class Wrapper(Partition):
     """Base class of partitions that keep the clients of the inner partition `of`, and change their data."""
 

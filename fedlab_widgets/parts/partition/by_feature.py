@@ -9,11 +9,11 @@ from ...core.data.lazy_inputs import input_blocks
 from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.spec.part import part
-from .base import Partition
+from .base import FixedCount
 
 
 @part
-class ByFeature(Partition):
+class ByFeature(FixedCount):
     """Feature skew: give each client one range of a feature, such as age.
 
     Samples are sorted by the feature, with ties broken at random, and cut into N parts of equal size. Client 0 gets the
@@ -25,13 +25,9 @@ class ByFeature(Partition):
     in_menu = "first"
     label = "By feature range"
     tag = "other features"
-    _assigns_persons = True
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")
     feature: str | None = Field(None, description="the feature that is split into ranges; empty means the first")
-
-    def count(self, data: Data) -> int:
-        return self.clients
 
     def assign(self, data: Data, key: Tensor) -> Tensor:
         if self.feature is not None and self.feature not in data.features:

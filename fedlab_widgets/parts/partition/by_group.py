@@ -2,13 +2,13 @@ from pydantic import Field
 
 from ...core.data.client_data import own_uniforms
 from ...core.spec.part import part
-from .base import Partition
+from .base import FixedCount
 from .home_clients import send_home, send_home_alone
 from .iid import IID
 
 
 @part
-class ByGroup(Partition):
+class ByGroup(FixedCount):
     """Group skew: concentrate each sensitive group at its own clients.
 
     The clients are divided into one block per group. A fraction `skew` of a group's samples goes to its own block and
@@ -21,13 +21,9 @@ class ByGroup(Partition):
 
     in_menu = "first"
     tag = "other groups"
-    _assigns_persons = True
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")
     skew: float = Field(0.9, ge=0, le=1, description="fraction of each group's samples that goes to its own clients")
-
-    def count(self, data):
-        return self.clients
 
     def _assigns_alone(self, task, protects_persons):
         # A person in several groups follows the first, which one sample can change.

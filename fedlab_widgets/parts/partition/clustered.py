@@ -11,13 +11,13 @@ from ...core.data.lazy_inputs import input_blocks
 from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.spec.part import part
-from .base import Partition
+from .base import FixedCount
 
 FITTED = 5000   # rows from which the centres are found
 
 
 @part
-class Clustered(Partition):
+class Clustered(FixedCount):
     """Feature skew: give each client one k-means cluster of the samples.
 
     scikit-learn fits the centres on up to 5,000 samples, and `assign` returns the index of the nearest centre [n]. With
@@ -29,12 +29,8 @@ class Clustered(Partition):
 
     label = "Feature clusters"
     tag = "other features"
-    _assigns_persons = True
 
     clients: int = Field(10, ge=1, le=1000, description="number of clients")
-
-    def count(self, data: Data) -> int:
-        return self.clients
 
     def assign(self, data: Data, key: Tensor) -> Tensor:
         from sklearn.cluster import KMeans  # slow to import

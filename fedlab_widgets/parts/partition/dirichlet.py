@@ -5,12 +5,12 @@ from pydantic import Field
 
 from ...core.random import seeds
 from ...core.spec.part import part
-from .base import Partition
+from .base import FixedCount
 from .strata import strata
 
 
 @part
-class Dirichlet(Partition):
+class Dirichlet(FixedCount):
     """Label skew: draw the clients' label proportions from a Dirichlet distribution; smaller alpha is more non-IID.
 
     For each class, the proportions of the N clients are drawn from Dirichlet(alpha, …, alpha), and the class's shuffled
@@ -26,7 +26,6 @@ class Dirichlet(Partition):
 
     in_menu = "first"
     tag = "other labels"
-    _assigns_persons = True
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")
     alpha: float = Field(0.5, gt=0, le=1000, description="concentration: 0.1 is strongly non-IID, 100 is nearly IID")
@@ -34,9 +33,6 @@ class Dirichlet(Partition):
     alike: int = Field(1, ge=1, le=1000,
                        description="number of clients that share a label distribution: 1 for none, 2 for pairs")
     balance: bool = Field(False, description="give no further classes to a client that has its even share of samples")
-
-    def count(self, data):
-        return self.clients
 
     @property
     def groups(self):

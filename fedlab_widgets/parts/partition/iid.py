@@ -4,11 +4,11 @@ from pydantic import Field
 from ...core.data.client_data import own_uniforms
 from ...core.random import seeds
 from ...core.spec.part import part
-from .base import Partition
+from .base import FixedCount
 
 
 @part
-class IID(Partition):
+class IID(FixedCount):
     """Shuffle the samples and split them evenly, so that all clients have the same distribution.
 
     `assign` returns client indices [n]. Client sizes differ by at most one. With a schema or secret noise, each sample
@@ -21,12 +21,8 @@ class IID(Partition):
     in_menu = "first"
     label = "IID"
     tag = "alike"
-    _assigns_persons = True
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")
-
-    def count(self, data):
-        return self.clients
 
     def _assigns_alone(self, task, protects_persons):
         return task._has_own_hashes or self.clients == 1

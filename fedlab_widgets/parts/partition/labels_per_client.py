@@ -10,12 +10,12 @@ from ...core.data.client_data import Data
 from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.spec.part import part
-from .base import Partition
+from .base import FixedCount
 from .strata import strata
 
 
 @part
-class LabelsPerClient(Partition):
+class LabelsPerClient(FixedCount):
     """Label skew: give each client exactly the same number of classes, in equal or heavy-tailed amounts.
 
     Client i gets class i mod K and further classes at random, or with `adjacent` those that follow it. Fewer clients
@@ -30,16 +30,12 @@ class LabelsPerClient(Partition):
 
     label = "Classes per client"
     tag = "other labels"
-    _assigns_persons = True
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")
     labels: int = Field(2, ge=1, le=1000, description="number of classes of each client")
     sigma: float = Field(0.0, ge=0, le=10, description="spread of client sizes: 0 is even, 2 is heavy-tailed")
     adjacent: bool = Field(False, description="give each client consecutive classes instead of random ones")
     min_rows: int = Field(1, ge=1, le=1000, description="minimum number of samples per client and class")
-
-    def count(self, data: Data) -> int:
-        return self.clients
 
     def assign(self, data: Data, key: Tensor) -> Tensor:
         present, y = strata(data, self.name)[0].unique(return_inverse=True)

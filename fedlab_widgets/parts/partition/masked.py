@@ -2,13 +2,13 @@ from pydantic import AliasChoices, Field
 
 from ...core.errors import BadInput
 from ...core.spec.part import part
-from .base import Partition
+from .base import FixedCount
 from .home_clients import send_home
 from .strata import require_classes
 
 
 @part
-class Masked(Partition):
+class Masked(FixedCount):
     """Masked disparity: half of the clients get the samples with label = group, the others those with label != group.
 
     Label and group are then perfectly correlated in one half and anticorrelated in the other. The gaps cancel overall,
@@ -21,14 +21,10 @@ class Masked(Partition):
 
     label = "Masked disparity"
     tag = "other groups"
-    _assigns_persons = True
 
     clients: int = Field(10, ge=2, le=1_000_000, description="number of clients")
     lam: float = Field(0.9, ge=0, le=1, validation_alias=AliasChoices("lam", "lambda"),
                        description="lambda: fraction of samples that are assigned by their label and group")
-
-    def count(self, data):
-        return self.clients
 
     def assign(self, data, key):
         require_classes(data, self.name)

@@ -3,11 +3,11 @@ from pydantic import Field
 
 from ...core.random import seeds
 from ...core.spec.part import part
-from .base import Partition
+from .base import FixedCount
 
 
 @part
-class Quantity(Partition):
+class Quantity(FixedCount):
     """Quantity skew: clients differ only in their number of samples, with a few large and many small clients.
 
     With `power`, the proportion of client k = 1 .. N follows k^-power, so client 0 is the largest. With `beta`, the
@@ -21,7 +21,6 @@ class Quantity(Partition):
     in_menu = "first"
     label = "Quantity skew"
     tag = "other sizes"
-    _assigns_persons = True
     alternatives = (("power", "beta"),)
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")
@@ -31,9 +30,6 @@ class Quantity(Partition):
                                description="or: Dirichlet concentration of the client sizes; 0.1 is very unequal, 100 "
                                            "nearly equal")
     min_rows: int = Field(2, ge=0, le=1000, description="minimum number of samples per client")
-
-    def count(self, data):
-        return self.clients
 
     def assign(self, data, key):
         rows, N = len(data.y), self.clients

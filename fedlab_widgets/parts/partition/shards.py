@@ -4,12 +4,12 @@ from pydantic import Field
 from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.spec.part import part
-from .base import Partition
+from .base import FixedCount
 from .strata import strata
 
 
 @part
-class Shards(Partition):
+class Shards(FixedCount):
     """Pathological non-IID split: sort the samples by label, cut them into shards and give each client a few.
 
     Samples are shuffled within each class and cut into clients x shards shards whose sizes differ by at most one. Each
@@ -23,13 +23,9 @@ class Shards(Partition):
     in_menu = "first"
     label = "Label shards"
     tag = "other labels"
-    _assigns_persons = True
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")
     shards: int = Field(2, ge=1, le=1000, description="shards per client, roughly the maximum number of classes it has")
-
-    def count(self, data):
-        return self.clients
 
     def assign(self, data, key):
         rows, pieces = len(data.y), self.clients * self.shards
