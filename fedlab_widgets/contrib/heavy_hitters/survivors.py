@@ -3,13 +3,13 @@ from typing import Any
 from ...core.messages import for_sampled, itemised
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...parts.distribute.base import Distribute
+from ...parts.distribute.base import GlobalStart
 from ..oracle.base import EXAMPLE
 from .prefixes import listed
 
 
 @part
-class Survivors(Distribute):
+class Survivors(GlobalStart):
     """Send the parties only the surviving prefixes, for as long as they share one tree.
 
     Clients start from the model [P], viewed as [C, P] without a copy. Each listed prefix of l bits costs ceil(l / 8)
@@ -24,9 +24,6 @@ class Survivors(Distribute):
     label = "Surviving prefixes"
     when = "with local = PrefixExtension, whose parties need only the prefixes"
     certain = False
-
-    def start(self, world, state, ids):
-        return state.model.expand(len(ids), -1)
 
     def price(self, world):
         width, bits = world.net.bits.shape

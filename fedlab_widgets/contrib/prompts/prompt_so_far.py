@@ -3,19 +3,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from torch import Tensor
-
 from ...core.messages import for_sampled
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Cohort, RunState
 from ...core.world import World
-from ...parts.distribute.base import Distribute
+from ...parts.distribute.base import GlobalStart
 from .text_prompt import TextPrompt, prompted, turn
 
 
 @part
-class PromptSoFar(Distribute):
+class PromptSoFar(GlobalStart):
     """Send clients only the current prompt; they already have the language model.
 
     Clients start from the model [P], viewed as [C, P] without a copy. Each token of the current candidate, and an end
@@ -27,9 +25,6 @@ class PromptSoFar(Distribute):
     label = "Current prompt"
     when = "with net = TextPrompt"
     certain = False
-
-    def start(self, world: World, state: RunState, ids: Tensor) -> Tensor:
-        return state.model.expand(len(ids), -1)
 
     def price(self, world: World) -> int:
         """Return the mean communication cost per round, assuming that every vote has a winner."""

@@ -4,13 +4,13 @@ from ...core.payload_bytes import native_price
 from ...core.ranking import ballot
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...parts.distribute.base import Distribute
+from ...parts.distribute.base import GlobalStart
 from . import EXAMPLE
 from .scores_by_rank import ScoresByRank
 
 
 @part
-class Order(Distribute):
+class Order(GlobalStart):
     """Send clients only the ranking of the scores, from which they rebuild the global model (FRL).
 
     All clients start from the global scores [P]. A tensor of n scores costs `n ceil(log2 n)` bits, with the total
@@ -29,9 +29,6 @@ class Order(Distribute):
             yield Problem(f"distribute = Order sends only a ranking of fixed scores, but server = {e.server._title} "
                           "produces new scores", "set server to 'scores_by_rank', or distribute to 'broadcast'",
                           "server")
-
-    def start(self, world, state, ids):
-        return state.model.expand(len(ids), -1)
 
     def price(self, world):
         return native_price(ballot(world.layout, world.sent))

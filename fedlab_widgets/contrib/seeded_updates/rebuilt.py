@@ -8,14 +8,14 @@ from ...core.messages import itemised
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import PartState, payload_bytes
-from ...parts.distribute.base import Distribute
+from ...parts.distribute.base import GlobalStart
 from ...parts.server.apply import ServerSGD
 
 SEED = 8   # bytes of the number that all shared directions are drawn from
 
 
 @part
-class Rebuilt(Distribute):
+class Rebuilt(GlobalStart):
     """Let clients rebuild the global model from the initial model and the coefficients of shared random directions.
 
     Clients start from `w_0 - lr sum_k A_k z_k` [P]. The model itself is not transmitted, and the coefficients A count
@@ -37,9 +37,6 @@ class Rebuilt(Distribute):
 
     def init(self, world, shared):
         return PartState({"seen": ClientTable(world.clients, torch.zeros(1, dtype=torch.float64))})
-
-    def start(self, world, state, ids):
-        return state.model.expand(len(ids), -1)
 
     def price(self, world):
         return 0

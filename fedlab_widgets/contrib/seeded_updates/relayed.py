@@ -10,7 +10,7 @@ from ...core.messages import MODEL, Message, for_sampled
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import ClientTable, PartState, View
-from ...parts.distribute.base import Distribute
+from ...parts.distribute.base import GlobalStart
 from ...parts.fairness.base import sends_statistics
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ NEVER = -2**62   # known bytes of a client without a model: whatever it misses i
 
 
 @part
-class Relayed(Distribute):
+class Relayed(GlobalStart):
     """Send clients the other clients' messages instead of the model, to replay on the model that they last knew.
 
     All clients start from the global model [P], which a replay reproduces bit for bit. A sampled client downloads all
@@ -60,9 +60,6 @@ class Relayed(Distribute):
     def init(self, world, shared):
         fill = torch.tensor([0 if self.known else NEVER])
         return PartState({"known": ClientTable(world.clients, fill)}, {"server total": torch.tensor(0)})
-
-    def start(self, world, state, ids):
-        return state.model.expand(len(ids), -1)
 
     def missing(self, state, ids):
         """Return the bytes of messages [C] that the clients `ids` [C] have not yet received."""

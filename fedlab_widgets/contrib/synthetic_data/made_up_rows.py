@@ -3,19 +3,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from torch import Tensor
-
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import RunState
 from ...core.world import World
-from ...parts.distribute.base import Distribute
+from ...parts.distribute.base import GlobalStart
 from . import EXAMPLE
 from .synthetic_table import SyntheticTable, marginals_of
 
 
 @part
-class MadeUpRows(Distribute):
+class MadeUpRows(GlobalStart):
     """Send the synthetic table as compact category codes instead of floating-point weights.
 
     Clients start from the model [P], viewed as [C, P] without a copy. A value of a column with n categories costs
@@ -27,9 +24,6 @@ class MadeUpRows(Distribute):
     label = "Synthetic samples"
     when = "with net = SyntheticTable, whose weights are the synthetic data"
     certain = False   # it is, but fewer bytes than weights would take
-
-    def start(self, world: World, state: RunState, ids: Tensor) -> Tensor:
-        return state.model.expand(len(ids), -1)
 
     def price(self, world: World) -> int:
         rows = world.layout.shapes[world.layout.names.index("y")].numel()

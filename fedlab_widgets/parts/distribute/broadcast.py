@@ -1,9 +1,9 @@
 from ...core.spec.part import part
-from .base import Distribute
+from .base import GlobalStart
 
 
 @part
-class Broadcast(Distribute):
+class Broadcast(GlobalStart):
     """Send the global model to every sampled client.
 
     All clients start from the same weights [P]. Each sampled client downloads all parameters.
@@ -15,9 +15,6 @@ class Broadcast(Distribute):
 
     label = "Global model"
     when = "unless clients should keep their own models"
-
-    def start(self, world, state, ids):
-        return state.model.expand(len(ids), -1)
 
     def phrase(self):
         return "clients started from the global model"

@@ -9,14 +9,14 @@ import torch
 from ...core.messages import MODEL, Message, RunInfo, for_sampled
 from ...core.spec.part import part
 from ...core.types import Cohort, payload_bytes
-from .base import Distribute
+from .base import GlobalStart
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
 
 @part
-class Changes(Distribute):
+class Changes(GlobalStart):
     """Send clients only the part of the global model that changed in the last round.
 
     All clients start from the global model [P]. They download all of it in the first round, and afterwards only the
@@ -35,9 +35,6 @@ class Changes(Distribute):
 
     def aimed_metric(self) -> str:
         return "download_mb"
-
-    def start(self, world, state, ids):
-        return state.model.expand(len(ids), -1)
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         def expected(run: RunInfo) -> float:

@@ -11,7 +11,7 @@ from ...core.messages import MODEL, Message, for_sampled
 from ...core.spec.part import part
 from ...core.types import ClientTable, Cohort, PartState, RunState
 from ...core.world import World
-from .base import Distribute
+from .base import GlobalStart
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
@@ -25,7 +25,7 @@ def frozen_bytes(world: World) -> int:
 
 
 @part
-class FrozenOnce(Distribute):
+class FrozenOnce(GlobalStart):
     """Send the trainable parameters in every round, and the frozen ones only when a client first participates.
 
     All clients start from the global model [P]. A client downloads the frozen weights whenever it is sampled until it
@@ -45,9 +45,6 @@ class FrozenOnce(Distribute):
 
     def init(self, world: World, shared: dict[str, Tensor]) -> PartState:
         return PartState({"seen": ClientTable(world.clients, torch.zeros(1, dtype=torch.float64))})
-
-    def start(self, world: World, state: RunState, ids: Tensor) -> Tensor:
-        return state.model.expand(len(ids), -1)
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield Message(MODEL, "down", "the global model, and once its frozen weights",
