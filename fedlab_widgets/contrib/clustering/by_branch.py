@@ -6,13 +6,13 @@ from ...core.spec.part import part, slot
 from ...core.spec.problem import Problem
 from ...parts.aggregate.base import Aggregate
 from ...parts.aggregate.mean import Mean
-from ...parts.aggregate.pre_aggregator import knows_clients
+from ...parts.aggregate.pre_aggregator import Delegating, knows_clients
 from ...parts.aggregate.row_math import gathered
 from .branches import count, most_moved, unfit
 
 
 @part
-class ByBranch(Aggregate):
+class ByBranch(Delegating):
     """Aggregate each branch (cluster model) from the clients that trained it (IFCA).
 
     Maps updates [C, D] to [D]. An update is assigned to the branch that it changes most, whatever the client claims, so
@@ -32,23 +32,6 @@ class ByBranch(Aggregate):
     tag = "before another rule"
 
     then: slot(Aggregate) = Field(Mean(), description="aggregator applied within each branch")
-
-    def weigh(self, sizes):
-        return self.then.weigh(sizes)
-
-    @property
-    def equal_weights(self):
-        return self.then.equal_weights
-
-    @property
-    def heeds_weights(self):
-        return self.then.heeds_weights
-
-    def stands_for(self, count, expected):
-        return self.then.stands_for(count, expected)
-
-    def warning(self, count):
-        return self.then.warning(count)
 
     def combine(self, world, total, weights, expected, cohort, mine):
         pieces = gathered(total).unflatten(1, (count(world), -1))

@@ -16,6 +16,7 @@ from ...core.types import AggregationResult, Kind, PartState
 from ...parts.aggregate.base import Aggregate
 from ...parts.aggregate.exclusion import EXCLUSION
 from ...parts.aggregate.mean import Mean
+from ...parts.aggregate.pre_aggregator import Delegating
 from ...parts.aggregate.row_math import gathered, norms, shrink
 from .reputation_scores import agreement, centred, largest, pictures, shares
 
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
 
 
 @part
-class Reputation(Aggregate):
+class Reputation(Delegating):
     """Weight clients by their past agreement with the aggregate, and exclude those of low reputation (RFFL).
 
     The updates [C, D] are clipped to norm `clip` and aggregated to A [D] by `then`, with reputations as weights (in the
@@ -69,10 +70,6 @@ class Reputation(Aggregate):
         return self.reward
 
     @property
-    def heeds_weights(self):
-        return self.then.heeds_weights
-
-    @property
     def smooth(self):   # of two entries as large, rounding says which comes back
         return not self.reward and getattr(self.then, "smooth", True)
 
@@ -86,15 +83,6 @@ class Reputation(Aggregate):
             yield Message(UPDATE, exact=False)   # excluded clients send nothing
         if self.reward:
             yield Message(CLIENT_MODEL, "down", "the client's share of the aggregate", exact=False)
-
-    def weigh(self, sizes):
-        return self.then.weigh(sizes)
-
-    def stands_for(self, count, expected):
-        return self.then.stands_for(count, expected)
-
-    def warning(self, count):
-        return self.then.warning(count)
 
     def init(self, world, space):
         first, none = space.blocks[0], torch.zeros(1, dtype=torch.float64)

@@ -20,12 +20,33 @@ if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
 
-class Before(Aggregate):
+class Delegating(Aggregate):
+    """Base class of aggregators that hand updates on to the aggregator `then`, and weight clients as it does."""
+
+    then: slot(Aggregate) = Field(Mean(), description="aggregator applied afterwards")
+
+    @property
+    def heeds_weights(self):
+        return self.then.heeds_weights
+
+    @property
+    def equal_weights(self):
+        return self.then.equal_weights
+
+    def weigh(self, sizes):
+        return self.then.weigh(sizes)
+
+    def stands_for(self, count, expected):
+        return self.then.stands_for(count, expected)
+
+    def warning(self, count):
+        return self.then.warning(count)
+
+
+class Before(Delegating):
     """Base class of pre-aggregators, which transform the updates [C, D] before the aggregator `then`."""
 
     tag = "before another rule"
-
-    then: slot(Aggregate) = Field(Mean(), description="aggregator applied afterwards")
 
     @abstractmethod
     def mix(self, world: World, x: Tensor, weights: Tensor, cohort: Cohort) -> tuple[Tensor, Tensor]:
@@ -56,23 +77,12 @@ class Before(Aggregate):
         return self.then.fold(total, self.mix(None, finite(rows), weights, None)[0], weights)
 
     @property
-    def heeds_weights(self):
-        return self.then.heeds_weights
-
-    @property
     def heeds_lengths(self):
         return self.then.heeds_lengths
 
     def left(self, count: int) -> int:
         """Return the number of updates that `mix` makes from `count` updates."""
         return count
-
-    def weigh(self, sizes):
-        return self.then.weigh(sizes)
-
-    @property
-    def equal_weights(self):
-        return self.then.equal_weights
 
     def init(self, world, space):
         return self.then.init(world, space)
@@ -85,9 +95,6 @@ class Before(Aggregate):
             return self.then.combine(world, total, weights, expected, cohort, mine)
         x, weights = self.mix(world, gathered(total), weights, cohort)
         return self.then.combine(world, self.then.fold(None, x, weights), weights, expected, cohort[:len(x)], mine)
-
-    def stands_for(self, count, expected):
-        return self.then.stands_for(count, expected)
 
     def warning(self, count):
         return self.then.warning(self.left(count))
