@@ -88,7 +88,7 @@ class ClickLogGossip(fl.Recommender):
         return plan.world.layout.views(plan.models(state, users))["scores"]
 
     def figures(self, plan: fl.Plan, state: fl.RunState) -> dict[str, float]:
-        world, task, peers = plan.world, plan.experiment.task, _peers(plan.world)
+        world, task, peers = plan.world, plan.experiment.task, torch.tensor(plan.world.eligible)
         written = min(max(state.round, 1), self.shares())
         everyone = written * torch.isin(torch.arange(world.clients), peers)
         central = task.test_metrics(
@@ -126,10 +126,6 @@ class ClickLogGossip(fl.Recommender):
                 f"(G-Rank, Gold and Pouwelse, 2023; isolation constant {self.isolation:g})")
 
 
-def _peers(world: fl.World) -> Tensor:
-    return torch.tensor(list(world.eligible))
-
-
 def _entries(world: fl.World, held: np.ndarray, shares: int) -> np.ndarray:
     """The number of entries [K, peers] in `held` [K, peers] shares of each log."""
     return (held * world.shards.train.numpy() + shares - 1) // shares
@@ -137,13 +133,13 @@ def _entries(world: fl.World, held: np.ndarray, shares: int) -> np.ndarray:
 
 def _all_bytes(local: ClickLogGossip, world: fl.World) -> int:
     """What is sent until every peer holds every log."""
-    peers = _peers(world)
+    peers = torch.tensor(world.eligible)
     return ID_BYTES * (1 + len(local.entry)) * (len(peers) - 1) * int(world.shards.train[peers].sum())
 
 
 def _pull(local: ClickLogGossip, cohort: fl.Cohort, ctx: fl.RoundContext) -> fl.Cohort:
     """Each participant gets what one contact held before this round. `told` carries the result to `train`."""
-    world, rows, peers = ctx.world, torch.arange(len(cohort)), _peers(ctx.world)
+    world, rows, peers = ctx.world, torch.arange(len(cohort)), torch.tensor(ctx.world.eligible)
     ring = peers[world.keys("gossip ring", 0, peers).argsort()]
     neighbour = torch.arange(world.clients).index_put_((ring,), ring.roll(1))
     before = ctx.state["logs"].cpu()

@@ -54,7 +54,7 @@ class ImplicitMF(fl.Recommender):
     def init(self, world: fl.World) -> fl.PartState:
         if world.net.hashing not in FROM_DATA:
             return fl.PartState()
-        graph = fl.Recommendation.matrix(world, _eligible(world))
+        graph = fl.Recommendation.matrix(world, torch.tensor(world.eligible))
         buckets = torch.from_numpy(FROM_DATA[str(world.net.hashing)](graph, world.layout.shapes[0][0]))
         return fl.PartState(shared={"buckets": buckets.to(world.device, torch.int32)})
 
@@ -139,16 +139,12 @@ def _buckets(world: fl.World, state: fl.PartState) -> Tensor:
     return order.to(world.device)
 
 
-def _eligible(world: fl.World) -> Tensor:
-    return torch.tensor(list(world.eligible))
-
-
 def _graph_bytes(world: fl.World) -> int:
-    return ID_BYTES * int(world.shards.train[_eligible(world)].sum())
+    return ID_BYTES * int(world.shards.train[torch.tensor(world.eligible)].sum())
 
 
 def _record_graph(cohort: fl.Cohort, ctx: fl.RoundContext) -> fl.Cohort:
     if ctx.round == 1:
-        ids = _eligible(ctx.world)
+        ids = torch.tensor(ctx.world.eligible)
         ctx.transfers.record(GRAPH, ID_BYTES * ctx.world.shards.train[ids], ids)
     return cohort

@@ -47,8 +47,7 @@ class CentredClipping(Aggregate):
             move = scale.to(away) @ away / len(away)
         return v + move, PartState(shared={"last": v + move})
 
-    def remarks(self, plan):
-        return byzantine_tolerance.half(self, plan)
+    remarks = byzantine_tolerance.half
 
     def phrase(self):
         return ("the server clipped them around the previous aggregate "

@@ -48,8 +48,7 @@ class GeometricMedian(Aggregate):
         return ("the geometric median is not robust with fewer than 3 updates, and received "
                 f"{count}") if count < 3 else None
 
-    def remarks(self, plan):
-        return byzantine_tolerance.half(self, plan)
+    remarks = byzantine_tolerance.half
 
     def phrase(self):
         return (

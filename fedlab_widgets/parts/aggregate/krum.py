@@ -46,8 +46,7 @@ class Krum(Aggregate):
         score = apart[:, 1:len(x) - f - 1].sum(1)   # the first is its own, zero
         return x[row_math.lowest(score, apart.sum(1))[:min(self.select, len(x) - f)]].mean(0)
 
-    def warning(self, count):
-        return byzantine_tolerance.small(self, count)
+    warning = byzantine_tolerance.small
 
     def problems_with_data(self, plan):
         yield from byzantine_tolerance.lacking(self, plan)
@@ -58,8 +57,7 @@ class Krum(Aggregate):
                           f"set select to {max(1, int(count + 1e-9) - self.f)} or less",
                           "partition.clients", [{".select": max(1, int(count + 1e-9) - self.f)}])
 
-    def remarks(self, plan):
-        return byzantine_tolerance.exceeded(self, plan)
+    remarks = byzantine_tolerance.exceeded
 
     def phrase(self):
         return (

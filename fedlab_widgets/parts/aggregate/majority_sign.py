@@ -42,8 +42,7 @@ class MajoritySign(Aggregate):
             yield Problem("aggregate = MajoritySign takes steps of a fixed size, but local.correct relies on the "
                           "mean of the updates", "remove the correction, or set aggregate to 'mean'", "local.correct")
 
-    def remarks(self, plan):
-        return byzantine_tolerance.half(self, plan)
+    remarks = byzantine_tolerance.half
 
     def problems_with_data(self, plan):
         if len(plan.space.blocks) > 1:

@@ -45,11 +45,8 @@ class NearestNeighbourMixing(Before):
             yield Problem(f"aggregate: NearestNeighbourMixing mixes the updates of several clients, but {name} must "
                           "know which client sent each update", "choose another aggregator for then")
 
-    def problems_with_data(self, plan):
-        return byzantine_tolerance.lacking(self, plan)
-
-    def remarks(self, plan):
-        return byzantine_tolerance.exceeded(self, plan)
+    problems_with_data = byzantine_tolerance.lacking
+    remarks = byzantine_tolerance.exceeded
 
     def phrase(self):
         return (

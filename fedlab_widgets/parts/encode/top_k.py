@@ -6,10 +6,11 @@ from torch import Tensor
 from ...core.kernels import kernel
 from ...core.spec.part import part
 from ...core.spec.plain_version import plain_version
-from ...core.types import VALUES, ClientTable, PartState
+from ...core.types import VALUES, PartState
 from ..no_effect import no_saving
 from ..shared_scenarios import compression
 from .base import Encode
+from .error_feedback import residual
 
 
 @plain_version("top_k")
@@ -45,10 +46,7 @@ class TopK(Encode):
         return min(width, max(1, round(self.fraction * width)))
 
     def init(self, world, space):
-        if not self.feedback:
-            return PartState()
-        zero = torch.zeros(space.width, dtype=world.dtype, device=world.device)
-        return PartState(own={"residual": ClientTable(world.clients, zero)})
+        return residual(world, space) if self.feedback else PartState()
 
     def wire(self, space, dtype):
         k = sum(self.kept(b.width) for b in space.blocks)
