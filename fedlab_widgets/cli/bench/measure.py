@@ -11,6 +11,7 @@ from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from unittest.mock import patch
 
 import psutil
 
@@ -73,7 +74,8 @@ def _shares(plan, state, executor, repeats: int) -> dict[str, float]:
         folder = RunFolder(Path(stack.enter_context(TemporaryDirectory())))
         for share, methods in SHARES.items():
             for slot, method in methods:
-                stack.enter_context(_timed(type(getattr(e, slot)), method, took, share))
+                cls = type(getattr(e, slot))
+                stack.enter_context(patch.object(cls, method, _clock(took, share)(getattr(cls, method))))
         start = time.perf_counter()
         for _ in range(repeats):
             state, _ = run_round(plan, state, alone, lambda: False)
@@ -89,27 +91,12 @@ def _shares(plan, state, executor, repeats: int) -> dict[str, float]:
 
 @contextmanager
 def _clock(took, share):
+    """Add the time of a block, or of every call of a function that it decorates, to a share."""
     start = time.perf_counter()
     try:
         yield
     finally:
         took[share] += time.perf_counter() - start
-
-
-@contextmanager
-def _timed(cls, method: str, took, share: str):
-    """Every call of a method adds to a share while this lasts."""
-    plain, own = getattr(cls, method), method in vars(cls)
-
-    def timed(*args, **keys):
-        with _clock(took, share):
-            return plain(*args, **keys)
-
-    setattr(cls, method, timed)
-    try:
-        yield
-    finally:
-        setattr(cls, method, plain) if own else delattr(cls, method)
 
 
 def _peak() -> float:

@@ -7,12 +7,14 @@ is no dependency of ours: install it into an environment of its own and put that
 
 from __future__ import annotations
 
+import gc
 import json
 import multiprocessing
 import queue
 import statistics
 import sys
 import time
+import timeit
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -51,14 +53,14 @@ def closed_form(repeats: int = 7) -> dict[str, float]:
         return {what: 1000 * _median(work, repeats) for what, work in works.items()}
 
 
-def share(e: Experiment | None = None, repeats: int = 5) -> dict[str, float]:
-    """What the decomposition costs in an experiment (default: the default one), in median milliseconds a round.
+def share(repeats: int = 5) -> dict[str, float]:
+    """What the decomposition costs in the default experiment, in median milliseconds a round.
 
     `with_it` and `without`: whole runs, recorded, in turn; `share` is the median of their ratios less 1. `read` is the
     decomposition itself, `later` its bands, which a run draws on another thread while it trains on; `work` is both over
     `with_it`: what the share would be if nothing ran beside.
     """
-    e = e or Experiment()
+    e = Experiment()
     plain = e.changed(evaluate=e.evaluate.model_copy(update={"readings": (Accuracy(), Gaps())}))
     full = e.changed(evaluate=e.evaluate.model_copy(update={"readings": (Accuracy(), Gaps(), Decomposition())}))
     _run(full)
@@ -83,7 +85,7 @@ def _run(e: Experiment) -> float:
 
 
 def against_dit(cases: list[dict], method: str = "auto", limit: float = 60.0) -> list[dict]:
-    """`dit` on cases: {name, shape, bits, error, seconds, wrong}; error None where it raised or ran past `limit` s.
+    """`dit` on cases: {name, error, seconds, wrong}; error None where it raised or ran past `limit` s.
 
     method: "auto" is what `PID_BROJA(...)` does unasked, else "cone", "admui", "scipy". Each case has a process of its
     own, which is ended when its time is over. "auto" starts at random: how many it gets wrong differs from run to run.
@@ -103,8 +105,8 @@ def against_dit(cases: list[dict], method: str = "auto", limit: float = 60.0) ->
         child.kill()
         child.join()
         error = None if bits is None else abs(bits - case["values_bits"][UNIQUE])
-        found.append({"name": case["name"], "shape": np.shape(case["pmf"]), "bits": bits, "error": error,
-                      "seconds": seconds, "wrong": error is not None and error > WRONG})
+        found.append({"name": case["name"], "error": error, "seconds": seconds,
+                      "wrong": error is not None and error > WRONG})
     return found
 
 
@@ -128,13 +130,8 @@ def _dit(pmf, method, answer):
 
 
 def _median(work, repeats: int) -> float:
-    """Median seconds of so many calls, the first one of several left out."""
-    took = []
-    for i in range(repeats + (repeats > 1)):
-        start = time.perf_counter()
-        work()
-        took += [time.perf_counter() - start] if i or repeats == 1 else []
-    return statistics.median(took)
+    """Median seconds of so many calls, after one that is not counted."""
+    return statistics.median(timeit.repeat(work, setup=gc.enable, number=1, repeat=repeats + 1)[1:])
 
 
 def lines(cases: list[dict] | None = None, repeats: int = 7):

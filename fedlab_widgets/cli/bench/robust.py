@@ -116,20 +116,15 @@ def made(rows: int = ROWS, columns: int = COLUMNS) -> Tensor:
     return x
 
 
-def seconds(repeats: int = 3, names: tuple[str, ...] = tuple(RULES)) -> Iterator[dict]:
-    """{rule, ours, byzfl (or None), back_end, ratio}: the least seconds of a few calls, on one thread as in a run."""
-    x = made()
+def seconds(name: str, x: Tensor, repeats: int) -> tuple[float, float | None]:
+    """The least seconds of a few calls, on one thread as in a run: of our rule, and of byzfl's if there is one."""
+    rule, other = RULES[name]
     with one_thread():
-        for name in names:
-            rule, other = RULES[name]
-            row = {"rule": name, "ours": _least(partial(ours, rule), repeats, lambda: x), "byzfl": None}
-            if other is not None and byzfl():
-                took = {what: _least(theirs(*other), repeats, given) for what, given in   # some write on what they get
-                        (("numpy", lambda: x.clone().numpy()), ("torch", x.clone))}
-                row["back_end"] = min(took, key=took.get)
-                row["byzfl"] = took[row["back_end"]]
-                row["ratio"] = row["ours"] / row["byzfl"]
-            yield row
+        took = _least(partial(ours, rule), repeats, lambda: x)
+        if other is None or not byzfl():
+            return took, None
+        copies = (lambda: x.clone().numpy(), x.clone)   # some write on what they get
+        return took, min(_least(theirs(*other), repeats, given) for given in copies)
 
 
 def _least(work: Callable, repeats: int, given: Callable) -> float:
@@ -163,15 +158,11 @@ def lines(repeats: int = 3) -> Iterator[str]:
     """The table, a line at a time, as it comes in."""
     yield f"{ROWS} updates of {COLUMNS:,} coordinates, f = {LIARS}, one thread"
     yield f"{'rule':28} {'ours':>9} {'byzfl':>9} {'ratio':>6}  extra memory"
-    ratios = []
-    for row in seconds(repeats):
-        beside = f"{1000 * row['byzfl']:6.0f} ms {row['ratio']:6.2f}" if row["byzfl"] else f"{'none':>9} {'':6}"
-        ratios += [row["ratio"]] if row["byzfl"] else []
-        yield f"{row['rule']:28} {1000 * row['ours']:6.0f} ms {beside}  {room(row['rule']):.1f} times the updates"
+    x, ratios = made(), []
+    for name in RULES:
+        took, other = seconds(name, x, repeats)
+        beside = f"{1000 * other:6.0f} ms {took / other:6.2f}" if other else f"{'none':>9} {'':6}"
+        ratios += [took / other] if other else []
+        yield f"{name:28} {1000 * took:6.0f} ms {beside}  {room(name):.1f} times the updates"
     if ratios:
         yield f"median ratio {statistics.median(ratios):.2f}, largest {max(ratios):.2f}; below 1 ours is faster"
-
-
-if __name__ == "__main__":
-    for line in lines():
-        print(line, flush=True)
