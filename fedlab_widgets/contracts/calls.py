@@ -14,7 +14,7 @@ from ..core.random import seeds
 from ..core.ranking import places
 from ..core.types import AggregationResult, Block, Cohort, Kind, PartState, RunState, Seen, UpdateLayout, never
 from ..engine.build_world import build
-from ..engine.communication.row_blocks import blocks
+from ..engine.communication.row_blocks import BLOCK, blocks
 from ..engine.metrics.evaluation import measure
 from ..engine.plan import begin
 from ..parts.correct.base import LocalStep, is_affine
@@ -88,8 +88,9 @@ class Setting:
                   for b, piece in zip(space.blocks, space.split(rows).values(), strict=True)]
         return torch.cat(pieces, dim=1)
 
-    def cohort(self) -> Cohort:
-        ids, n = self.ids, len(self.ids)
+    def cohort(self, ids: Tensor | None = None) -> Cohort:
+        ids = self.ids if ids is None else ids
+        n = len(ids)
         return Cohort(3, ids, self.world.shards.train[ids], torch.ones(n, dtype=torch.float64),
                       torch.full((n,), 2), n, 3.0)
 
@@ -291,12 +292,16 @@ def _probe(s):
                  "value")]
 
 
+def _folded(part, rows: Tensor, weights: Tensor) -> Any:
+    total = None
+    for block, its_weights in zip(blocks(iter([rows])), weights.split(BLOCK), strict=True):
+        total = part.fold(total, block, its_weights)
+    return total
+
+
 def combined(part, s: Setting, rows: Tensor, weights: Tensor, expected: float, ids: Tensor) -> Any:
     """What the engine makes of rows [C, D] of clients ids [C]: folded in blocks, then finished."""
-    total, at = None, 0
-    for block in blocks(iter([rows])):
-        total = part.fold(total, block, weights[at:at + len(block)])
-        at += len(block)
+    total = _folded(part, rows, weights)
     cohort = Cohort(1, ids, torch.ones_like(ids), torch.ones(len(ids), dtype=torch.float64), torch.zeros_like(ids),
                     len(ids), 1.0)
     world = replace(s.world, shards=replace(s.world.shards, train=torch.ones(20, dtype=torch.int64)))
@@ -313,14 +318,8 @@ def _of_models(s):
         each = {"rows": s.made(clients), "ids": ids, "weights": s.part.weigh(s.world.shards.train[ids])}
 
         def both(e):
-            n = len(e["ids"])
-            cohort = Cohort(3, e["ids"], s.world.shards.train[e["ids"]], torch.ones(n, dtype=torch.float64),
-                            torch.full_like(e["ids"], 2), n, 3.0)
-            mine, total, at = s.state.memory["aggregate"].of(e["ids"]), None, 0
-            for block in blocks(iter([e["rows"]])):
-                total = s.part.fold(total, block, e["weights"][at:at + len(block)])
-                at += len(block)
-            return s.part.combine(s.world, total, e["weights"], 12.0, cohort, mine)[0]
+            mine, total = s.state.memory["aggregate"].of(e["ids"]), _folded(s.part, e["rows"], e["weights"])
+            return s.part.combine(s.world, total, e["weights"], 12.0, s.cohort(e["ids"]), mine)[0]
 
         found += [Call(f"combine of {clients} updates", lambda e, c: both(e).value, each, out="one"),
                   Call(f"combine of {clients} updates, its return value", lambda e, c: both(e).rows, each, out="joint")]
@@ -328,9 +327,9 @@ def _of_models(s):
 
 
 def _aggregate(s):
-    found = _of_models(s) if s.part.returns_rows else []
-    if found:
-        return found
+    if s.part.returns_rows:
+        return _of_models(s)
+    found = []
     for clients in (1, 2, 5, 20):
         sizes = 3 + torch.arange(clients) * 7 % 11
         whole = s.part.of_models or Kind.BITS in s.plan.meant.kinds

@@ -35,13 +35,10 @@ def untouched(case):
             if changed:
                 for cache in (_world, warm):   # it may have spoilt the toy world for whoever comes next
                     cache.cache_clear()
-            need(not changed, f"{call.name} changes its input {_name(changed)} in place; return new tensors")
+                name = changed[0].split("]", 1)[-1].lstrip(".")
+                raise Broken(f"{call.name} changes its input {name} in place; return new tensors")
         same = _of_class(type(case.part)) == kept
         need(same, "it stores state on its class; keep state in fl.PartState")
-
-
-def _name(paths: list[str]) -> str:
-    return paths[0].split("]", 1)[-1].lstrip(".") if paths else ""
 
 
 def _of_class(cls) -> dict[str, str]:
