@@ -47,7 +47,7 @@ class OnSites(Executor):
 
     chunk = 1
 
-    def __init__(self, transport: Transport, study: str, patience: Patience, cause: Cause | None = None) -> None:
+    def __init__(self, transport: Transport, study: str, patience: Patience, cause: Cause) -> None:
         self.remote, self._study, self._patience, self._roster = self, study, patience, Roster(transport, cause)
         self._latest, self._waited, self._accepted = self, 0.0, False
         self._replies: dict[tuple[int, Step], tuple[int, Tensors]] = {}   # each site's latest, with its key

@@ -22,9 +22,6 @@ TROUBLES = REFUSALS | {"silent": "did not reply in time", "malformed": "sent a m
 
 
 class Transport(Protocol):
-    @property
-    def online(self) -> Collection[str]: ...
-
     def submit(self, site: str, message: bytes, seconds: float) -> Future[bytes]:
         """The site's reply, which is empty if none came within so many seconds."""
 
@@ -38,7 +35,7 @@ class Question(NamedTuple):
 class Roster:
     """Keeps one request per site in flight, as a SuperNode handles one at a time."""
 
-    def __init__(self, transport: Transport, cause: Cause | None = None) -> None:
+    def __init__(self, transport: Transport, cause: Cause) -> None:
         self.transport, self.cause, self.experiment = transport, cause, ""   # the ID that operators are shown
         self.trouble: dict[str, str] = {}   # by site, a key of TROUBLES
         self.skipped: set[str] = set()     # they are still asked, but awaited only once they have replied again
@@ -46,7 +43,7 @@ class Roster:
         self._flying: dict[str, tuple[Future[bytes], Question]] = {}
 
     def connection(self, site: str) -> Connection:
-        if self._offline(site):
+        if self.cause(site):
             return "offline"
         return "unapproved" if self.trouble.get(site) in ("pending", "declined") else "connected"
 
@@ -91,7 +88,7 @@ class Roster:
             if has_enough := len(questions) - len(missing) >= needed:
                 awaited -= self.skipped
             if (has_enough or refused) and now > began + GRACE:
-                awaited -= {site for site in optional if self._offline(site)}
+                awaited -= {site for site in optional if self.cause(site)}
             if now > end or not awaited or len(questions) - len(refused) < needed:
                 return missing, refused
             awaiting({site: self._state(site, "is working") for site in sorted(awaited)})
@@ -105,18 +102,13 @@ class Roster:
 
     def _state(self, site: str, silent: str) -> str:
         trouble = self.trouble.get(site, "silent")
-        if trouble in ("silent", "pending") and (cause := self._offline(site)):
+        if trouble in ("silent", "pending") and (cause := self.cause(site)):
             return cause
         if trouble == "pending":
             return f"{TROUBLES[trouble]} of experiment {self.experiment}"
         if trouble == "budget" and site in self._remaining:
             return f"has a privacy budget that allows only DP-SGD with an epsilon of up to {self._remaining[site]:g}"
         return silent if trouble == "silent" else TROUBLES[trouble]
-
-    def _offline(self, site: str) -> str:
-        if self.cause:
-            return self.cause(site)
-        return "" if site in self.transport.online else "is not connected"
 
     def _land(self, site: str) -> Question:
         future, question = self._flying.pop(site)

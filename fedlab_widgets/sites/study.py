@@ -329,7 +329,6 @@ def _require_schema(schema: Schema) -> None:
 
 
 def _write_study(folder: Path, address: str, schema: Schema) -> Study:
-    _require_schema(schema)
     host = _address(address)[0]
     if not (folder / "study.json").exists():
         if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):

@@ -54,7 +54,7 @@ def _stored(folder: Path, names: Sequence[str], schema: Schema) -> Iterator[tupl
 
 
 def described(transport: Transport, names: Sequence[str], study: Study, title: str,
-              cause: Cause | None = None, folder: Path | None = None) -> SiteTables:
+              cause: Cause, folder: Path | None = None) -> SiteTables:
     """The task on the sites that reply, or whose summary is in the study's `folder`."""
     schema, found = study.table, dict[str, Summary]()
 
@@ -80,7 +80,7 @@ def described(transport: Transport, names: Sequence[str], study: Study, title: s
     validation = tuple(one.validation for one in each)
     _warn_of_scales(schema, {name: found[name].moments for name in names},
                     [f"site {name}: column {column!r:.80} is far from its declared scale; {FIX}"
-                     for name in names for column in found[name].far], stacklevel=4)
+                     for name in names for column in found[name].far])
     noisy = tuple(name for name in names if found[name].noisy)
     return SiteTables(title=title, sha256=study.sha256, table=schema, clients=tuple(names),
                       counts=tuple(one.counts for one in each), test_counts=tuple(one.test_counts for one in each),
@@ -92,8 +92,7 @@ def described(transport: Transport, names: Sequence[str], study: Study, title: s
 
 def simulated(tables: Mapping[str, SiteTable], schema: Schema) -> arrays.Arrays:
     _warn_of_scales(schema, {name: table.moments for name, table in tables.items()},
-                    [f"site {name}: {sentence}" for name, table in tables.items() for sentence in table.far.values()],
-                    stacklevel=4)
+                    [f"site {name}: {sentence}" for name, table in tables.items() for sentence in table.far.values()])
     scales = schema.pooled_scales([table.moments for table in tables.values()])
     each = [{"x": table.features(scales), "y": table.y, "group": table.group, "client": np.full_like(table.group, i),
              "test": np.arange(len(table.y)) >= table.size} for i, table in enumerate(tables.values())]
@@ -116,10 +115,9 @@ def _validation_mask(table: SiteTable) -> np.ndarray:
     return mask
 
 
-def _warn_of_scales(schema: Schema, sites: Mapping[str, Mapping[str, Moments]], far: Sequence[str],
-                    stacklevel: int) -> None:
+def _warn_of_scales(schema: Schema, sites: Mapping[str, Mapping[str, Moments]], far: Sequence[str]) -> None:
     """It is no refusal, because sites may truly differ that much, as a children's hospital does in age."""
     between = (mismatch(column, {name: moments[column] for name, moments in sites.items() if column in moments})
                for column in schema.unscaled)
     for sentence in (*far, *filter(None, between)):
-        warnings.warn(sentence, stacklevel=stacklevel)
+        warnings.warn(sentence, stacklevel=4)

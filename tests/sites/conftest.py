@@ -53,11 +53,14 @@ class Direct:
                                       file, folder / name, self.said.append, **budget) for name, file in files.items()}
         self.online, self.approve_all, self.fault = [*files], approve_all, lambda site, header: None
         self.restart()
-        self.task = tasks.described(self, [*files], self.study, "heart")
+        self.task = tasks.described(self, [*files], self.study, "heart", self.cause)
 
     def restart(self):
         self.workers = {name: Worker(Site(site.folder), self.said.append, self.approve_all)
                         for name, site in self.sites.items()}
+
+    def cause(self, site):
+        return "" if site in self.online else "is not connected"
 
     def submit(self, site, message, seconds):
         reply = self.workers[site](message) if site in self.online else b""
@@ -82,7 +85,8 @@ class Direct:
         return fl.run(e, executor=self.executor(approval=600), progress=False)
 
     def executor(self, deadline=60, minimum=None, approval=0):
-        return OnSites(self, self.study.sha256, Patience(deadline=deadline, minimum=minimum, approval=approval))
+        patience = Patience(deadline=deadline, minimum=minimum, approval=approval)
+        return OnSites(self, self.study.sha256, patience, self.cause)
 
 
 @pytest.fixture

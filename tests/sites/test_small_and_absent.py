@@ -36,7 +36,7 @@ class Net(nn.Module):
 
 def test_a_run_starts_without_an_absent_site(direct, files, tmp_path, monkeypatch, refused):
     def task():
-        return tasks.described(sites, [*files], sites.study, "heart", folder=tmp_path)
+        return tasks.described(sites, [*files], sites.study, "heart", sites.cause, folder=tmp_path)
 
     sites = direct()
     monkeypatch.setattr(tasks, "WAIT", 1.0)

@@ -31,7 +31,8 @@ class Stored(Direct):
 @pytest.mark.parametrize("stored_pilot", ["0.9.0"], indirect=True)
 def test_a_run_resumes_after_a_new_approval_with_its_split_and_its_client_state(stored_pilot):
     sites, run = Stored(["hungarian"]), fl.open_run("plain")
-    assert tasks.described(sites, ["hungarian"], sites.study, "study") == run.experiment.task and len(run.rows) == 2
+    assert tasks.described(sites, ["hungarian"], sites.study, "study", sites.cause) == run.experiment.task
+    assert len(run.rows) == 2
     run = run.resume(executor=sites.executor(approval=600), progress=False)
     task = fl.Sites.simulated({"hungarian": "hungarian"}, sites.study.table)
     torch.testing.assert_close(run.tensor("model"), fl.run(run.experiment.changed(task=task)).tensor("model"))
