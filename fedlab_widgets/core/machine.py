@@ -5,7 +5,6 @@ from __future__ import annotations
 import ctypes
 import math
 import os
-from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
@@ -49,26 +48,22 @@ def free(device: torch.device) -> int:
     return memory()[0]
 
 
-def _groups(root: Path) -> tuple[Path, ...]:
-    return _OWN_GROUPS() if root == Path("/") else tuple(_find_groups(root))
-
-
-_OWN_GROUPS = cache(lambda: tuple(_find_groups(Path("/"))))   # asked for in every round
-
-
-def _find_groups(root: Path) -> Iterator[Path]:
+@cache   # asked for in every round
+def _groups(root: Path) -> list[Path]:
     """The folders that say what this process's control groups may use, of version 2 and 1, and those above them."""
     base = root / "sys/fs/cgroup"
     try:
         lines = (root / "proc/self/cgroup").read_text().splitlines()
     except OSError:   # another system
-        return
+        return []
+    found = []
     for _, names, path in (line.split(":", 2) for line in lines if line.count(":") >= 2):
         if names and not {"memory", "cpu"} & set(names.split(",")):
             continue
         top = base / names if names else base
         here = top / path.strip("/")
-        yield from (folder for folder in (here, *here.parents) if folder.is_relative_to(top) and folder.is_dir())
+        found += [folder for folder in (here, *here.parents) if folder.is_relative_to(top) and folder.is_dir()]
+    return found
 
 
 def _numbers(file: Path) -> list[float]:

@@ -15,15 +15,15 @@ from ..core.types import Interrupted, RunState, Stop, never
 from ..core.user_code.user_errors import located
 from ..parts.partition.changing import changing, in_round
 from .backends import Backend, backend_for
+from .execution.executors import Executor, TooBig
 from .execution.hook_seeds import HookSeeds
-from .execution.retries import with_plain_fallback, with_smaller_chunks
+from .execution.retries import with_plain_fallback
 from .model.model_changes import ModelWatch
 from .recording.round_recorder import RoundRecorder
 from .round import run_round
 
 if TYPE_CHECKING:
     from .completed import Uploads
-    from .execution.executors import Executor
     from .plan import Plan
 
 
@@ -88,7 +88,14 @@ class Driver:
             with self.seeded("phase", partition.phase(number)):
                 self.plan = in_round(self.plan, number)
         self.plan = self._watch.before_round(self.plan, self.state.model, observe)
-        yield from with_smaller_chunks(self, number, partial(self._attempt, number, observe))
+        while True:  # with ever fewer clients per chunk, until the round fits into memory
+            try:
+                self._attempt(number, observe)
+                return
+            except TooBig as shortage:
+                self.executor = shortage.smaller
+                warning = Warned(number, str(shortage), shortage.smaller.chunk)
+            yield warning  # outside the handler, which would hold on to what did not fit
 
     def events(self) -> list[Event]:
         """Hand over the latest round's events. They include what its evaluation has revealed, so ask after that."""

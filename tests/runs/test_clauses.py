@@ -13,7 +13,6 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
 from fedlab_widgets.core.spec.part import Part, Spec
-from fedlab_widgets.engine.plan import models
 from fedlab_widgets.experiments.recipes import BOOK
 
 PARTS = ("partition", "net", "schedule", "distribute", "fairness", "local", "personalise", "encode", "attack",
@@ -81,7 +80,7 @@ def bits(e):
         warnings.simplefilter("ignore")
         plan = plan_of(e)
         state, said = run(plan, e.rounds)
-        used = models(plan, state, torch.arange(min(plan.world.clients, 20)))
+        used = plan.models(state, torch.arange(min(plan.world.clients, 20)))
     rounds = [[s["bytes_up"], s["bytes_down"], s["time"]] for s in said if "bytes_up" in s]
     return [state.model, used, torch.tensor(rounds)]
 

@@ -208,12 +208,9 @@ class Scores:
         absolute, squared, mean, mean_square = self._totals / self._items
         if key == "r2":
             variance = mean_square - mean ** 2
-            each = self._r2(squared, variance)
+            each = 1 - self._ratio(squared, variance)
             return _mean(each) if self._items > 1 else math.nan
         return {"mean_absolute_error": absolute, "mean_squared_error": squared}.get(key, np.sqrt(squared)).mean()
-
-    def _r2(self, squared: np.ndarray, variance: np.ndarray) -> np.ndarray:
-        return 1 - self._ratio(squared, variance)
 
     def _from_counts(self, key: str) -> float:
         totals = self._totals

@@ -100,21 +100,17 @@ class Executor(ABC):
         return None
 
     @contextmanager
-    def shrinking(self, clients: int | None = None) -> Iterator[None]:
-        """Return a context manager that passes errors to `lessen`."""
+    def shrinking(self, clients: int) -> Iterator[None]:
+        """Turn an out-of-memory error into TooBig, if a smaller chunk of these `clients` may avoid it."""
         try:
             yield
         except Exception as error:
-            self.lessen(error, clients)
-            raise
-
-    def lessen(self, error: Exception, clients: int | None = None) -> None:
-        """Raise TooBig if the error is an out-of-memory error that a smaller chunk of these `clients` may avoid."""
-        smaller, ran = self.smaller() if short_of_memory(error) else None, self.chunk or 1
-        ran = min(ran, clients or ran)
-        while smaller is not None and (smaller.chunk or 0) > ran // 2:
-            smaller = smaller.smaller()
-        if smaller is not None:
+            smaller, ran = self.smaller() if short_of_memory(error) else None, self.chunk or 1
+            ran = min(ran, clients or ran)
+            while smaller is not None and (smaller.chunk or 0) > ran // 2:
+                smaller = smaller.smaller()
+            if smaller is None:
+                raise
             raise TooBig(f"out of memory with {ran} clients per chunk: retrying the round with "
                          f"{smaller.describe()['chunk']}", smaller) from error
 

@@ -1,19 +1,18 @@
-"""When a failed step is tried again: with fewer clients at once if memory is short, or in plain PyTorch on a GPU."""
+"""When a failed step is tried again in plain PyTorch on a GPU, and when it must not be tried again."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, TypeVar
 
 from ...core.errors import BadInput
-from ...core.events import Warned
 from ...core.machine import short_of_memory
 from ...core.types import Interrupted
 from ...core.user_code.user_errors import user_traceback
 from .determinism import NotDeterministic, determinism
-from .executors import PlaceLost, TooBig
+from .executors import PlaceLost
 
 if TYPE_CHECKING:
     from ..driver import Driver
@@ -36,29 +35,6 @@ def irreversible() -> Iterator[None]:
     except Exception as error:
         vars(error)["after_commit"] = True
         raise
-
-
-def with_smaller_chunks(driver: Driver, number: int, work: Callable[[], T]) -> Generator[Warned, None, T]:
-    """Repeat `work` with ever fewer clients per chunk, until it fits into memory.
-
-    Args:
-        driver: The run's driver, whose executor is replaced.
-        number: The round that `work` belongs to.
-        work: The step. It reads the executor from `driver`.
-
-    Yields:
-        A warning before each retry.
-
-    Returns:
-        The result of `work`.
-    """
-    while True:
-        try:
-            return work()
-        except TooBig as shortage:
-            driver.executor = shortage.smaller
-            warning = Warned(number, str(shortage), shortage.smaller.chunk)
-        yield warning  # outside the handler, which would hold on to what did not fit
 
 
 def with_plain_fallback(driver: Driver, number: int, work: Callable[[], T]) -> T:

@@ -62,7 +62,7 @@ class Evaluator:
         """
         driver = self._driver
         number = driver.state.round
-        if not self.schedule.is_due(driver.plan, number):
+        if not driver.plan.read_after(number):
             return None
         with (
             irreversible(),

@@ -1,4 +1,4 @@
-"""Which rounds are evaluated, and how fully."""
+"""How fully a round is evaluated."""
 
 from __future__ import annotations
 
@@ -30,10 +30,6 @@ class EvaluationSchedule:
     def __init__(self, monitor: Monitor, tested: Iterable[int] = ()) -> None:
         self.tested = set(tested)
         self._monitor = monitor
-
-    def is_due(self, plan: Plan, number: int) -> bool:
-        """Whether the round is evaluated at all."""
-        return plan.read_after(number)
 
     def includes_test_set(self, plan: Plan, number: int) -> bool:
         """Whether the test set is needed, as far as that is known before any result."""

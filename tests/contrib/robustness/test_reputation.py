@@ -22,7 +22,7 @@ from fedlab_widgets.contrib.rank_voting.scores_by_rank import ScoresByRank
 from fedlab_widgets.contrib.rank_voting.super_mask import SuperMask
 from fedlab_widgets.core.types import Block, Cohort, Kind, PartState, UpdateLayout
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.plan import models, prepare
+from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.parts.aggregate import Reputation
 from fedlab_widgets.parts.distribute import OwnModels
 
@@ -200,7 +200,7 @@ def test_the_recipe_rewards_by_contribution_and_shuts_out_the_free_rider():
     def accuracies(e):
         plan = prepare(e, world_of(e, torch.device("cpu")))
         state, said = toy.run(plan, e.rounds)
-        world, own = plan.world, models(plan, state, torch.arange(5))
+        world, own = plan.world, plan.models(state, torch.arange(5))
         out = [world.forward(w[None], world.data.test_x[None])[0].argmax(1) for w in own]
         return torch.stack([(y == world.data.test_y).double().mean() for y in out]), said
 

@@ -8,7 +8,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.types import AggregationResult, ClientTable, Cohort, PartState, View, never
 from fedlab_widgets.engine.execution.executors import OneByOne, Stacked
 from fedlab_widgets.engine.forecast import forecast
-from fedlab_widgets.engine.plan import begin, models
+from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.aggregate.row_math import gathered
 from fedlab_widgets.runs.store.run_folder import flatten, unflatten
@@ -84,7 +84,7 @@ def test_each_client_goes_on_from_what_came_back(line):
         assert said[1].update_norm == pytest.approx(0.2225 - 0.125)
     # One weight of 8 bytes: each sends it, and gets one back; nothing is downloaded before.
     assert (said[0].bytes_up, said[0].bytes_down) == (16, 16)
-    assert models(p, state, BOTH)[:, 0].tolist() == pytest.approx([0.245, 0.2])
+    assert p.models(state, BOTH)[:, 0].tolist() == pytest.approx([0.245, 0.2])
 
 
 def test_rows_of_changes_are_added_to_what_each_started_from(line):

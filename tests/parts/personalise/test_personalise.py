@@ -11,7 +11,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.plan import begin, models, prepare
+from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.net.base import Net
 from fedlab_widgets.runs.figures.client_gains import gain_table, gains
@@ -30,7 +30,7 @@ def after(plan, rounds, executor=fl.Stacked(2)):
 
 def used(plan, state):
     """The weight that each of the two clients uses."""
-    return models(plan, state, BOTH).expand(2, -1)[:, 0].tolist()
+    return plan.models(state, BOTH).expand(2, -1)[:, 0].tolist()
 
 
 # --- by hand: gradients (5 w - 1)/2 and w - 2, one step of 0.1 from w = 0; FedAvg's w is 0.125, then 0.228125 ---------
