@@ -101,10 +101,8 @@ class RunFolder:
 
     def write_tensors(self, name: str, tensors: Mapping[str, Stored], digest: str, near: Path | None = None) -> None:
         """Create a file that other runs may have too, as `fill` describes. Raises DiskProblem."""
-        try:
+        with self._disk_problems():
             write_once(self.path / name, lambda: tensor_file.pieces(tensors, {"digest": digest}), near or self.path)
-        except OSError as error:
-            raise self._problem(error) from None
 
     @classmethod
     def open(cls, path: str | Path) -> RunFolder:
@@ -139,12 +137,10 @@ class RunFolder:
             raise BadInput(f"{self.path} is a link to a folder elsewhere; to change that run, open "
                            f"{str(self.path.resolve())!r} itself")
         with ExitStack() as stack:
-            try:
+            with self._disk_problems():
                 if not self.path.is_dir():   # filelock would create it
                     raise BadInput(f"{self.path} was moved or deleted; open the run at its new location")
                 stack.enter_context(locked(self.path / name))
-            except OSError as error:
-                raise self._problem(error) from None
             yield
 
     def experiment(self) -> Experiment:
@@ -250,11 +246,8 @@ class RunFolder:
 
     def record(self, event: Event) -> None:
         """Append one event. Raises DiskProblem when it cannot be written; the lines before it stay whole."""
-        try:
-            with self._appending() as file:
-                file.write(event_log.line_of(event))
-        except OSError as error:
-            raise self._problem(error) from None
+        with self._disk_problems(), self._appending() as file:
+            file.write(event_log.line_of(event))
 
     def events(self) -> list[Event]:
         """All recorded events. A torn last line is left out; any other damage raises BadInput with its line."""
@@ -273,11 +266,8 @@ class RunFolder:
             if not raw.startswith(whole):
                 self.write(EVENTS, [whole])
             elif raw != whole:
-                try:
-                    with self._appending() as file:
-                        file.truncate(len(whole))   # needs no free space
-                except OSError as error:
-                    raise self._problem(error) from None
+                with self._disk_problems(), self._appending() as file:
+                    file.truncate(len(whole))   # needs no free space
 
     def _appending(self) -> BinaryIO:
         """The event log, opened for appending. A symbolic or hard link is first replaced by a copy."""
@@ -294,14 +284,15 @@ class RunFolder:
         tensors = {k: t.cpu() if isinstance(t, torch.Tensor) else t for k, t in flatten(state, lazy=True).items()}
         about = {"schema": str(SCHEMA), "round": str(state.round), "time": repr(state.time), "trips": str(state.trips),
                  "events": str(self._lines()), "digest": _digest(tensors), **snapshot_index.notes(tensors, layout)}
-        try:
-            with self._appending() as file:
-                settle(file)   # events before the state that follows from them
-            patiently(lambda: self._write(name, tensor_file.pieces(tensors, about)), 0 if optional else HELD)
-        except OSError as error:
-            if optional and isinstance(error, PermissionError):
-                return False
-            raise self._problem(error) from None
+        with self._disk_problems():
+            try:
+                with self._appending() as file:
+                    settle(file)   # events before the state that follows from them
+                patiently(lambda: self._write(name, tensor_file.pieces(tensors, about)), 0 if optional else HELD)
+            except PermissionError:
+                if optional:
+                    return False
+                raise
         return True
 
     def snapshot(self, blank: RunState, name: str = SNAPSHOT) -> RunState | None:
@@ -337,10 +328,8 @@ class RunFolder:
 
     def write(self, name: str, content: Iterable[bytes | memoryview]) -> None:
         """Create or replace one of the run's files atomically. Raises DiskProblem."""
-        try:
+        with self._disk_problems():
             self._write(name, content)
-        except OSError as error:
-            raise self._problem(error) from None
 
     def tensors(self) -> list[dict[str, Any]]:
         """What the snapshot holds; see `snapshot_index.listing`. Raises BadInput."""
@@ -389,10 +378,15 @@ class RunFolder:
             raise BadInput(f"{self.path / name} cannot be read ({error.strerror}); check the folder and its "
                            "permissions") from None
 
-    def _problem(self, error: OSError) -> DiskProblem:
-        denied = isinstance(error, PermissionError)
-        fix = "check its permissions, close programs that have its files open," if denied else "free up space"
-        return DiskProblem.of(error, self.path, f"{fix} or choose another folder with out=")
+    @contextmanager
+    def _disk_problems(self) -> Iterator[None]:
+        """Turn an OSError into a DiskProblem about this folder."""
+        try:
+            yield
+        except OSError as error:
+            denied = isinstance(error, PermissionError)
+            fix = "check its permissions, close programs that have its files open," if denied else "free up space"
+            raise DiskProblem.of(error, self.path, f"{fix} or choose another folder with out=") from None
 
 
 def is_run(names: Iterable[str]) -> bool:
