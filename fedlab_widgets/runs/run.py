@@ -79,7 +79,7 @@ class Run(StoredRun, MemberHints):
         """What a cell shows that ends with a run: what it came to, and its accuracy by round."""
         from .report.headline import html
 
-        return html(self)
+        return html(self, self.notes)
 
     # Reports
 
@@ -103,9 +103,10 @@ class Run(StoredRun, MemberHints):
     @property
     def notes(self) -> list[str]:
         """Facts that help to interpret the run, such as what epsilon covers. They need no action, so none warns."""
-        from .report.notes import notes_of
+        from .notices import Notices
+        from .privacy.privacy_guarantees import guarantee_notes
 
-        return notes_of(self)
+        return list(dict.fromkeys([*Notices(self.events).notes, *map(str, guarantee_notes(self))]))
 
     @property
     def warnings(self) -> list[str]:

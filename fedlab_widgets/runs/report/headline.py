@@ -17,7 +17,6 @@ from ..figures.over_rounds import convergence
 from ..store.lineage import described
 from ..store.stored_run import StoredRun
 from .headline_metric import headline_of
-from .notes import notes_of
 from .predictions import group_sizes, last_of_groups, of_run
 from .primary_metric import PrimaryMetric, group_values
 from .run_metrics import guarantee
@@ -93,7 +92,7 @@ def automatic_values(e: Experiment) -> str:
     return f"Automatic values: {values}." if values else ""
 
 
-def html(run: StoredRun) -> str:
+def html(run: StoredRun, notes: Sequence[str]) -> str:
     """The sentences, and the primary metric by round."""
     history, reported = run.history, run._as_reported()
     read = evaluated(reported)
@@ -116,7 +115,7 @@ def html(run: StoredRun) -> str:
     drawn = page({name: run.views.get(name, []) for name in run.experiment.net.makes}) or drawn
     if "writing" in run.views:
         drawn += page({"writing": run.views["writing"]})
-    drawn += "".join(f"<p><small>Note: {escape(note)}.</small></p>" for note in notes_of(run))
+    drawn += "".join(f"<p><small>Note: {escape(note)}.</small></p>" for note in notes)
     place = f"{escape(automatic_values(run.experiment))} Run folder: <code>{escape(str(run.path))}</code>"
     return f'<div style="max-width:46rem"><p>{escape(" ".join(filter(None, said)))}</p>{drawn}<p>{place}</p></div>'
 
