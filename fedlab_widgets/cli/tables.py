@@ -52,7 +52,7 @@ def table(run: Run, console: Console) -> None:
         console.print(Text(automatic), soft_wrap=True)
     if run.reason:
         console.print(run.reason, style="bold", soft_wrap=True)
-    if why := headline.early_stop(run.events):
+    if why := headline.early_stop(run):
         console.print(Text(f"Ended early: {why}."), soft_wrap=True)
     read = headline.evaluated(run)
     if len(read):

@@ -35,7 +35,7 @@ def bar_console() -> Console:
 @contextmanager
 def bar(experiment: Experiment, done: int, wanted: bool | None) -> Iterator[Callable[[Event], None]]:
     """A function that takes events and moves the bar; it does nothing where no bar is wanted."""
-    if not _is_shown(wanted):
+    if not is_shown(wanted):
         yield lambda event: None
         return
     from rich import progress as rich
@@ -92,7 +92,7 @@ def _progress(activity: Activity, *columns: Any, **options: Any) -> Iterator[Any
         yield progress
 
 
-def _is_shown(wanted: bool | None) -> bool:
+def is_shown(wanted: bool | None) -> bool:
     return sys.stderr.isatty() or "ipykernel" in sys.modules if wanted is None else wanted
 
 
@@ -119,7 +119,7 @@ class TimeLeft:
 @contextmanager
 def runs_bar(name: str, runs: int, left: TimeLeft, wanted: bool | None) -> Iterator[Callable[[str], None]]:
     """A function that redraws a bar of runs with a note. A log file gets one line per run."""
-    if not _is_shown(wanted):
+    if not is_shown(wanted):
         yield lambda note: None
         return
     from rich import progress as rich

@@ -24,7 +24,6 @@ from ..engine.plan import Plan
 from ..parts.task.recommendation import Recommendation
 from ..readers.tables.original_columns import original_columns
 from .report.headline_metric import headline_of
-from .store.run_folder import RunFolder
 from .store.stored_run import StoredRun
 from .store.trained_model import restored
 
@@ -55,7 +54,7 @@ def sample_errors(run: StoredRun, on: str | None,
                        "run.history")
     on_cpu = cpu_only(run.events)
     with one_thread(), on_cpu:
-        plan, state = restored(RunFolder(run.path), e)
+        plan, state = restored(run._folder, e)
         offsets = plan.logit_offsets(state)
     world, data, shards = plan.world, plan.world.data, plan.world.shards
     personal = e.own_models or offsets is not None and bool((offsets != offsets[0]).any())
@@ -145,7 +144,7 @@ def _attributes(run: StoredRun, plan: Plan, rows: Tensor, clients: Tensor | None
         if (index < 0).any():   # a separate validation set, whose samples are numbered as the test set's are
             index = rows - len(data.training_rows)
     frame = pd.DataFrame(index=range(len(rows))) if world.reads_tokens else original_columns(data, x, rows)
-    is_table, roles = bool(frame.shape[1]), (RunFolder(run.path).schema() or {}).get("roles", {})
+    is_table, roles = bool(frame.shape[1]), (run._folder.schema() or {}).get("roles", {})
     if given is not None:
         for name, column in _given(given, data, clients is None).iloc[index.numpy()].items():
             frame[name] = column.array

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import sys
 import warnings
 from collections.abc import Generator
 from dataclasses import dataclass
@@ -21,6 +20,7 @@ from ..core.user_code.user_objects import refreshed
 from ..engine.execution.executors import Executor
 from ..experiments.experiment import Experiment
 from ..parts.partition.natural import client_names
+from ..runs.progress import is_shown
 from ..runs.quick_try import cut
 from ..runs.report.headline_metric import formatted
 from ..runs.run import Run
@@ -133,9 +133,8 @@ def contributions(experiment: Experiment | Run, method: Method = "auto", *, per_
     steps = contributions_in_steps(experiment, method, per_size, seed, metric, higher_is_better, out, executor, device,
                                    stop)
     done, total = next(steps)
-    shown = sys.stderr.isatty() or "ipykernel" in sys.modules if progress is None else progress
     with rich.Progress("Coalitions", rich.BarColumn(), rich.MofNCompleteColumn(), "ETA", rich.TimeRemainingColumn(),
-                       console=Console(stderr=True), disable=not shown, transient=True) as bar:
+                       console=Console(stderr=True), disable=not is_shown(progress), transient=True) as bar:
         task = bar.add_task("", total=total, completed=done)
         try:
             while True:

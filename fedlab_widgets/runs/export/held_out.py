@@ -19,7 +19,6 @@ from ...engine.metrics.evaluation import predict_alike, tested_clients
 from ...engine.metrics.held_out import held_out_batches
 from ...parts.task.recommendation import Recommendation
 from ..report.headline_metric import headlines_of
-from ..store.run_folder import RunFolder
 from ..store.stored_run import StoredRun
 from ..store.trained_model import restored
 from .final_model import warn_if_behind
@@ -89,7 +88,7 @@ def held_out(run: StoredRun, on: str | None, client: int | None, checkpoint: str
     if isinstance(e.task, Recommendation) or not headlines_of(e, run.events)[1].predicts:
         raise BadInput(f"{e.name} makes no prediction for each sample; see run.history and run.clients")
     with one_thread(), torch.no_grad():
-        plan, state = restored(RunFolder(run.path), e, checkpoint)
+        plan, state = restored(run._folder, e, checkpoint)
         warn_if_behind(run, checkpoint, state.round)
         data, shards, offsets = plan.world.data, plan.world.shards, plan.logit_offsets(state)
         alike, included = predict_alike(plan, offsets), plan.scored_clients

@@ -21,7 +21,6 @@ from ...drawing.theme import COLOURS
 from ...engine.plan import Plan
 from ...parts.local.class_weights import KeepClassWeights
 from ...parts.local.private_weights import private_class_weights
-from ..store.run_folder import RunFolder
 from ..store.stored_run import StoredRun
 from ..store.trained_model import restored
 
@@ -43,7 +42,7 @@ def clipping(run: StoredRun, _: str) -> tuple[Chart, dict[str, Any]]:
     if e.task.at_sites:
         raise BadInput("the gradients of this run stay at the sites; draw figure = 'clipping' for a simulation")
     with cpu_only(run.events), one_thread():
-        plan, state = restored(RunFolder(run.path), e)
+        plan, state = restored(run._folder, e)
         with plan.world.seeded("clipped gradients", 0, 0):
             table = pd.DataFrame(_rows(plan, state, clip))
     shown = table.nlargest(MOST_ROWS, "clipped").sort_index()

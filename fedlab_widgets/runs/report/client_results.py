@@ -13,7 +13,7 @@ from ...core.events import Evaluated, Event, Started
 from ...core.federation import MAX_CLIENTS
 from ...disparity.group_gaps import Rate, gap, group_rates, wilson
 from ...experiments.experiment import Experiment
-from .predictions import favourable_of
+from .predictions import client_counts, favourable_of
 from .primary_metric import PrimaryMetric, client_values
 from .summaries import FEW_SAMPLES
 
@@ -82,7 +82,7 @@ class ClientResults:
 
     def _results(self, event: Evaluated) -> list[ClientResult]:
         held_out = {client["client"]: client.get("held_out") or 0 for client in self._start.clients}
-        counts = np.array(event.counts).reshape(event.shape or -1) if event.counts else None
+        counts = client_counts(event) if event.counts else None
         found = []
         for i, (client, value) in enumerate(zip(event.clients or held_out, client_values(event) or (), strict=False)):
             if not math.isfinite(value):

@@ -8,7 +8,7 @@ from html import escape
 from typing import TYPE_CHECKING
 
 from ...core.errors import BadInput
-from ...core.events import Event, Started, Stopped
+from ...core.events import Started
 from ...disparity import reading
 from ...drawing.svg import svg
 from ...drawing.view_html import page
@@ -36,10 +36,9 @@ def evaluated(run: StoredRun) -> pd.DataFrame:
     return run.history.loc[[run.metric in row for row in run.rows]]
 
 
-def early_stop(events: Sequence[Event]) -> str:
+def early_stop(run: StoredRun) -> str:
     """Why a run finished before its last planned round, or an empty string."""
-    last = next((event for event in reversed(events) if isinstance(event, (Started, Stopped))), None)
-    return (last.detail or "").rstrip(".") if isinstance(last, Stopped) else ""
+    return (run.reason or "").rstrip(".") if run.status == "finished" else ""
 
 
 def by_group(run: StoredRun, with_samples: bool = True) -> str:
@@ -135,6 +134,6 @@ def _disparity(run: StoredRun) -> str:
 def _ended(run: StoredRun) -> str:
     if run.status == "failed":
         return f"failed ({run.reason})"
-    if run.status == "finished" and (why := early_stop(run.events)):
+    if why := early_stop(run):
         return f"finished early ({why})"
     return {"finished": "finished", "incomplete": "has not ended"}.get(run.status, f"was {run.status}")

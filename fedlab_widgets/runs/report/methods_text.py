@@ -21,7 +21,7 @@ from ...core.spec.part import Spec, parts_in
 from ...core.text import listed, span
 from ...core.user_code.user_objects import is_custom_class
 from ...disparity.group_gaps import wilson
-from ...disparity.predictions import Predictions
+from ...disparity.predictions import ATOMS, Predictions
 from ...disparity.reading import Rate, other_pairs, read, signed
 from ...engine.forecast import size
 from ...engine.privacy.privacy_record import PrivacyRecord
@@ -41,7 +41,6 @@ from .primary_metric import PrimaryMetric
 from .shortfalls import absences, departures, partial_mitigations
 from .wider_intervals import count_caveat, counts_persons, widened
 
-ATOMS = ("redundant", "unique", "masked")
 ENDED = {"stopped": "was stopped", "interrupted": "was interrupted", "failed": "failed", "incomplete": "is incomplete"}
 
 
@@ -152,7 +151,7 @@ def _setup(run, start):
         yield f"{_capital(e.personalise.phrase())}."
     done, seeds = len(run.history), [r.experiment.seed for r in (run, *run.replicates)]
     short = "" if run.status == "finished" else f" of the planned {e.rounds:,} (the run {ENDED[run.status]})"
-    if run.status == "finished" and (why := early_stop(run.events)):
+    if why := early_stop(run):
         short = f" of at most {e.rounds:,} ({why})"
     length = f"We trained for {done:,} round{'s' * (done != 1)}{short}"
     seeded = f"seed {seeds[0]}" if len(seeds) == 1 else f"one run for each of the seeds {listed(map(str, seeds))}"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -22,9 +21,6 @@ from ...parts.task.base import Task
 from ...parts.task.benchmarks.shipped import Adult
 from ..store.stored_run import StoredRun
 from .wider_intervals import count_caveat, counts_persons
-
-if TYPE_CHECKING:
-    from ...experiments.experiment import Experiment
 
 
 def of_run(run: StoredRun) -> Predictions:
@@ -52,7 +48,7 @@ def of_events(experiment: Experiment, events: Sequence[Event], name: str = "the 
                        "give from_arrays a group (from_file: sensitive) and two labels")
     names = {c["client"]: c.get("name") or c["client"] for c in start.clients}   # as the data call them, where they do
     clients = [names.get(i, i) for i in last.clients or ()]
-    return Predictions(_table(last), start.groups, start.labels, favourable, clients,
+    return Predictions(client_counts(last), start.groups, start.labels, favourable, clients,
                        held_out=True, private=_private(experiment, last), band=_band(events, last.round),
                        caveat=count_caveat(experiment, start))
 
@@ -69,14 +65,14 @@ def recorded(run: StoredRun) -> Iterator[tuple[Evaluated, np.ndarray]]:
     """Each reading whose counts are in the record, and these [client, group, label, prediction]."""
     for event in run.events:
         if isinstance(event, Evaluated) and event.counts is not None:
-            yield event, _table(event)
+            yield event, client_counts(event)
 
 
 def group_counts(event: Evaluated) -> np.ndarray | None:
     """The counts [group, label, prediction] behind an evaluation's global gaps; None if they were not recorded."""
     if event.group_counts is not None:
         return np.array(event.group_counts)
-    return None if event.counts is None else _table(event).sum(0)
+    return None if event.counts is None else client_counts(event).sum(0)
 
 
 def group_sizes(event: Evaluated) -> list[int]:
@@ -91,7 +87,8 @@ def last_of_groups(events: Sequence[Event]) -> Evaluated | None:
     return next((event for event in evaluations if event.counts or event.group_counts or event.by_group), None)
 
 
-def _table(event: Evaluated) -> np.ndarray:
+def client_counts(event: Evaluated) -> np.ndarray:
+    """The counts [client, group, label, prediction] of an evaluation that has recorded them."""
     return np.array(event.counts).reshape(event.shape or -1)
 
 

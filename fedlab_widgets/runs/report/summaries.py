@@ -22,7 +22,7 @@ from ..comparison.constant import likeness_to_constant
 from ..comparison.record import Record
 from .gaps import compared_groups, lagging_client, signed_gaps
 from .headline_metric import ON_TEST_SET, formatted, headline_of, last_evaluation
-from .predictions import favourable_of, gap_population, group_counts, group_sizes
+from .predictions import client_counts, favourable_of, gap_population, group_counts, group_sizes
 from .primary_metric import PrimaryMetric, client_values
 from .wider_intervals import counts_persons, design_effect, widened
 
@@ -229,10 +229,11 @@ def _clients(start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:
     if len(values) < 2:
         return Summary(label, _shown(metric, next(iter(values.values()), math.nan)),
                        text=translate("Fewer than two clients have validation samples to compare."))
-    summary, table = _spread(label, values, metric), _counts(last)
+    summary = _spread(label, values, metric)
     is_inexact = metric.name + NOISE_MARGIN in last.metrics or design_effect(start) > 1
-    if table is None or not metric.is_class_accuracy or is_inexact:
+    if last.counts is None or not metric.is_class_accuracy or is_inexact:
         return summary
+    table = client_counts(last)
     samples, correct = table.sum((1, 2, 3)), np.einsum("kgll->k", table)
     if (found := lagging_client(samples, correct)) is None:
         return summary._replace(text=translate("No client is significantly behind the others (5% level, adjusted for "
@@ -263,10 +264,6 @@ def _shown(metric: PrimaryMetric, value: float) -> str:
 
 def _start(events: Sequence[Event]) -> Started | None:
     return next((event for event in events if isinstance(event, Started)), None)
-
-
-def _counts(event: Evaluated) -> np.ndarray | None:
-    return None if event.counts is None else np.array(event.counts).reshape(event.shape or -1)
 
 
 def _joined(*sentences: str) -> str:

@@ -31,7 +31,6 @@ from ...parts.fairness.group_losses import good_label
 from ...parts.fairness.post_processing import final_reply
 from ...parts.fairness.releases import releases_of
 from ...parts.fairness.threshold_objective import Objective
-from ..store.run_folder import RunFolder
 from ..store.stored_run import StoredRun
 from ..store.trained_model import restored
 
@@ -73,7 +72,7 @@ def _table(run: StoredRun, gap: str, checkpoint: str) -> pd.DataFrame:
     if e.task.at_sites:
         raise BadInput("the samples of this run stay at the sites; compare the thresholds in a simulation")
     with one_thread(), torch.no_grad():
-        plan, state = restored(RunFolder(run.path), e, checkpoint)
+        plan, state = restored(run._folder, e, checkpoint)
         offsets: dict[str, Tensor | None] = {"none": None}
         refusals, notes = [], {}
         scopes = SCOPES[:1] if e.distribute.pools else SCOPES  # pooled samples have only one client
