@@ -21,6 +21,7 @@ from ...drawing.theme import COLOURS, PATTERNS
 from ...drawing.view_figure import view_data, view_figure
 from ..report.predictions import of_run
 from . import classification, over_rounds
+from .clipping import clipping
 from .model_path import ModelPath
 from .over_rounds import AXES
 from .round_picture import RoundPictures, why_missing
@@ -137,13 +138,6 @@ def gains(run, x):
     return found.figure, found.data
 
 
-def clipping(run, x):
-    """The fraction of gradients that DP-SGD clips, by class and group."""
-    from .clipping import clipping as described  # which few runs need
-
-    return _rendered(described, run, x)
-
-
 def remedy(run, x):
     """The effect of a fairness mitigation, beside the run without it and what is attainable."""
     from ..report.remedy_effect import effect  # which few runs need
@@ -197,7 +191,8 @@ DRAWERS = {"convergence": (partial(_rendered, over_rounds.convergence), tuple(AX
            "communication_by_kind": (partial(_rendered, over_rounds.communication_by_kind),
                                      ("rounds", "seconds", "time")),
            "confusion": (partial(_rendered, classification.confusion), ("rounds",)),
-           "roc": (partial(_rendered, classification.roc), ("rounds",)), "clipping": (clipping, ("rounds",)),
+           "roc": (partial(_rendered, classification.roc), ("rounds",)),
+           "clipping": (partial(_rendered, clipping), ("rounds",)),
            "accuracy_per_mb": (accuracy_per_mb, ("rounds",)),
            "epsilon": (partial(_rendered, over_rounds.epsilon), tuple(AXES)), "partition": (partition, ("rounds",)),
            "clients": (clients, ("rounds",)), "hull": (hull, ("rounds",)), "gains": (gains, ("rounds",)),

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from ...core.accounting.accountant import Everyone, InTurnSampling
 from ...core.errors import BadInput
+from ...core.events import RoundEnded
+from ...engine.privacy.privacy_record import PrivacyRecord
 
 
 def verify_participation(run) -> str:
@@ -24,11 +26,8 @@ def verify_participation(run) -> str:
         >>> import fedlab_widgets as fl
         >>> fl.verify_participation(fl.run(fl.recipe("dp-ftrl")))  # doctest: +SKIP
     """
-    from ...core.events import RoundEnded
-    from .privacy_account import client_count
-
     e = run.experiment
-    clients = client_count(run)
+    clients = PrivacyRecord(e, run.events).clients   # the user's data may not be in this process
     terms = e.participation(clients).sampling
     if e.privatise is None or not e.privatise.central or not isinstance(terms, (Everyone, InTurnSampling)):
         raise BadInput(f"{run.path} has no limit on how often a client participates; run it with schedule.sampler = "

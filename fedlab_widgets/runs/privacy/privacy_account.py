@@ -9,11 +9,6 @@ from ...engine.privacy.privacy_record import PrivacyRecord
 from ..store.stored_run import StoredRun
 
 
-def client_count(run: StoredRun) -> int:
-    """The number of clients, from the record or the spec if possible: the user's data may not be in this process."""
-    return PrivacyRecord(run.experiment, run.events).clients
-
-
 def account(run: StoredRun) -> Any:
     """What the accountant was told, with the noise that was used; None without privacy or without noise."""
     record = PrivacyRecord(run.experiment, run.events)

@@ -216,13 +216,10 @@ def site_disclosures(e: Experiment, sent: Counter[str] | None = None) -> Iterato
     else:
         yield Disclosure("message", "evaluation", "for the validation and for the test samples, the summed loss and "
                          f"the exact {totals}", everyone)
-    reports = {}
     if e.is_private:
-        reports["ledger"] = "the total epsilon of the site's privacy accountant"
+        yield Disclosure("message", "ledger", "the total epsilon of the site's privacy accountant", everyone)
     else:
-        reports["training loss"] = "the mean loss of the site's training batches"
-    for kind, content in reports.items():
-        yield Disclosure("message", kind, content, everyone)
+        yield Disclosure("message", "training loss", "the mean loss of the site's training batches", everyone)
     yield Disclosure("metadata", "participation", "the site's network address, when it replies, its clock, and the "
                      "kind of any refusal or connection problem", "the server")
 

@@ -131,13 +131,8 @@ def column_of(headline: Headline) -> str:
     return headline.label.lower() if headline.scale == "exp" else headline.column
 
 
-def headline(run: StoredRun) -> Headline:
-    """The run's headline, or its primary metric where its parts are not defined in this process."""
-    return headlines(run)[0]
-
-
 def headlines(run: StoredRun) -> list[Headline]:
-    """`headline`, and then the method's own."""
+    """The run's headline and then the method's own, or its primary metric if its parts are not defined here."""
     try:
         return headlines_of(run.experiment, run.events)
     except BadInput:
@@ -196,7 +191,7 @@ def _curves(run: StoredRun) -> dict[str, list[float]]:
     found = {name: [math.nan if row.get(name) is None else float(row[name]) for row in rows] for name in names
              if all(isinstance(row.get(name), (int, float, type(None))) for row in rows)}
     found |= cumulative_costs(rows)
-    if (leading := headline(run)).scale == "exp":
+    if (leading := headlines(run)[0]).scale == "exp":
         found[column_of(leading)] = [leading.value(row) for row in rows]
     return found | {name: [by_round.get(row["round"], math.nan) for row in rows]
                     for name, by_round in _signed_gaps(run).items()}

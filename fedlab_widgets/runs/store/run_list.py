@@ -225,10 +225,8 @@ def began(path: Path) -> datetime:
     """When a run began: its folder's name says it, or else the time of its spec, which is written once."""
     for part in (path.name, path.parent.name):
         if stamp := BEGAN.match(part):
-            try:
+            with suppress(ValueError):
                 return datetime.strptime(stamp[0], "%Y-%m-%dT%H-%M-%S")
-            except ValueError:
-                continue
     try:
         return datetime.fromtimestamp((path / SPEC).stat().st_mtime)
     except OSError:

@@ -294,8 +294,6 @@ class StoredRun:
             for event in self.events
             if isinstance(event, (Evaluated, Stopped)) and event.client_tests
         }
-        if not by_round:
-            return {}
         return by_round.get(self.selected_round or len(self.rows), {})
 
     def counts(self, round: int | None = None) -> np.ndarray | None:
