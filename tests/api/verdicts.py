@@ -10,11 +10,12 @@ from fedlab_widgets.experiments.demonstrations.book import demonstration_of
 from fedlab_widgets.experiments.demonstrations.papers import paper_of
 from fedlab_widgets.experiments.demonstrations.record import Demonstration, fingerprint
 from fedlab_widgets.experiments.recipes import BOOK
-from fedlab_widgets.runs.comparison.rule import CLOSE, Effect
+from fedlab_widgets.runs.comparison.rule import Effect
 
 from .measurements import Store, load
 from .scores import METRICS, Row, effect, rows, seeds
 
+CLOSE = 4  # tolerances: two points, or 4% of a value
 # Attacks and partitions are conditions, which neither win nor lose.
 CONDITIONS = {BOOK["alie"].tag, BOOK["pid-iid"].tag}
 WORDS = {
@@ -29,6 +30,11 @@ WORDS = {
 }
 
 
+def is_close(found: Effect) -> bool:
+    """Whether the whole interval is small, so that it rules out a large gain or loss even without a verdict."""
+    return max(abs(found.low), abs(found.high)) <= CLOSE * found.tolerance
+
+
 def verdict(demonstration: Demonstration, found: Effect) -> str:
     """A key of `WORDS`."""
     if math.isnan(found.margin):
@@ -36,7 +42,7 @@ def verdict(demonstration: Demonstration, found: Effect) -> str:
     if found.direction and BOOK[demonstration.name].tag in CONDITIONS:
         return "above" if found.direction > 0 else "below"
     if found.verdict == "undecided":
-        return "close" if found.is_close else "undecided"
+        return "close" if is_close(found) else "undecided"
     return {"better": "beats", "worse": "trails", "equal": "equals"}[found.verdict]
 
 

@@ -19,6 +19,7 @@ from fedlab_widgets.experiments.scenarios import experiments_of, scenario_of
 from fedlab_widgets.runs.comparison.rule import over_seeds
 from fedlab_widgets.runs.report.run_metrics import describe
 from fedlab_widgets.widgets.state.settings.main_controls import controls
+from tests.api.verdicts import is_close
 from tests.entries import featured
 
 SEEDS = range(1, 6)
@@ -132,7 +133,7 @@ def test_the_effect_holds_over_seeds(entry):
         print(f"{entry.name}: {column} {direction}, {effect.after:.3f} against {effect.before:.3f}, "
               f"a difference of {effect.low:.3f} to {effect.high:.3f}")
         if direction == "similar":
-            assert effect.is_close
+            assert is_close(effect)
         else:
             assert effect.direction == (1 if direction == "higher" else -1)
 
@@ -142,7 +143,7 @@ def test_fedprox_owes_its_gain_to_partial_work_as_its_sentence_says():
     run, _ = experiments_of(BOOK["fedprox"])
     without_term = run.changed(**{"local.correct": ()})
     effect = effect_of(run, without_term, "accuracy")
-    assert effect.is_close
+    assert is_close(effect)
 
 
 @pytest.mark.release

@@ -89,25 +89,14 @@ def swap(e: Experiment, changes: Mapping[str, Any]) -> Swap:
     setting = replace(setting, first, Unchecked)
     if not method._federates:
         setting = replace(setting, omitted_by_baseline(setting, method.parts["distribute"].pools), Unchecked)
-    if method.hooks_class:
-        _check_hooks(setting, method)
     new, lost = _put_on(setting, method, asked)
     # A method's own optimiser takes "local.lr" too. Corrections have been added to the method's.
     rest = {path: value for path, value in dotted.items()
             if path not in first or has_path(new, path) and not path.startswith(("local.correct", "partition"))}
     if "name" not in changes and has_default_name(e) and separate(new)[0] != separate(e)[0]:
-        new = new.model_copy(update={"name": _name_on(setting, method)})
+        new = new.model_copy(update={"name": name_for(named(method.parts))})   # without the parts beside it
     new = remembering(new, keys_of(method.parts) - keys_of(chosen))
     return Swap(new, [problem for problem in lost if problem.paths[-1] not in rest], rest)
-
-
-def _name_on(e: Experiment, method: Algorithm) -> str:
-    """The name of the method alone, so that the parts beside it remain choices."""
-    from .choices import CHOICE_SLOTS
-
-    plain = separate(e)[1]
-    bare = with_computed(e, **{slot: getattr(plain, slot) for slot in CHOICE_SLOTS})
-    return name_for(as_method(_put_on(bare, method, {})[0].method))
 
 
 def _check_hooks(e: Experiment, method: Algorithm) -> None:
@@ -129,6 +118,8 @@ def _unsaved_attributes(method: Algorithm) -> list[str]:
 
 def _put_on(e: Experiment, method: Algorithm, asked: dict[str, Any]) -> tuple[Experiment, list[Problem]]:
     """An experiment with a method beside its own parts and those `asked` for, and the values that are lost."""
+    if method.hooks_class:
+        _check_hooks(e, method)
     added, setting = separate(e)
     parts, clashes = combined(method.parts, asked | added)
     correct = parts.pop("correct", ())

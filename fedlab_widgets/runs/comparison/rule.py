@@ -20,7 +20,6 @@ Values = Sequence[float] | np.ndarray
 
 NEGLIGIBLE_FRACTION = 0.005  # of a metric that is shown in percent or points
 NEGLIGIBLE_SHARE = 0.01  # of the value of any other metric
-CLOSE = 4  # tolerances: two points, or 4% of a value
 RECENT = 10  # evaluations from which the variation between rounds is estimated
 MIN_EVALUATIONS = 4  # with fewer, it cannot be told from a trend
 MIN_STEADY = 7  # evaluations; with fewer, noise alone too often puts the same run ahead in all of them
@@ -78,11 +77,6 @@ class Effect:
     @property
     def is_negligible(self) -> bool:
         return abs(self.difference) + self.margin <= self.tolerance
-
-    @property
-    def is_close(self) -> bool:
-        """Whether the whole interval is small, so that it rules out a large gain or loss even without a verdict."""
-        return max(abs(self.low), abs(self.high)) <= CLOSE * self.tolerance
 
     @property
     def exceeds_tolerance(self) -> bool:
