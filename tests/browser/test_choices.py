@@ -51,7 +51,7 @@ def test_more_marks_a_way_out_and_a_scenario(lab):
                                        ("privatise", "Privacy"), ("attack", "Attack"), ("encode", "Compression")])
 def test_every_scenario_runs_from_its_button(lab, key, name):
     for value in lab.kernel(f"print(*lab.setup.featured[{key!r}][1:])").split():
-        lab.kernel("lab.form.show(fl.Experiment())")
+        lab.kernel("lab.form.settings.load(fl.Experiment())")
         lab.more()   # it closes when training starts
         menu(lab, name).select_option(value)
         lab.page.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)

@@ -33,7 +33,7 @@ def test_at_the_end(page, case):
     experiment, *headlines, middle = CASES[case]
     card = "beside" if case == "own view" else "disparity"
     before = page.data()["run"]
-    page.kernel(f"lab.form.show({experiment})")
+    page.kernel(f"lab.form.settings.load({experiment})")
     page.button("Start").click()
     page.wait_for(f"b.dataset.run > {before} && b.dataset.state === '{'failed' if case == 'failed' else 'done'}'")
     page.page.locator(f"[data-card={card}][data-plot^='{middle}']").wait_for()

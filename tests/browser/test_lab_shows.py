@@ -71,7 +71,7 @@ def test_the_run_before_stays_in_the_plots_and_the_difference_is_said(cell):
     page.wait_for("b.dataset.state === 'done' && b.dataset.n === '6' && b.dataset.others === ''", 120)
     first = float(page.kernel("print(lab.run.history.accuracy.iloc[-1])"))
     name = page.page.locator(".flb-name").inner_text()
-    page.kernel("lab.form.show(lab.experiment.changed(**{'local.lr': 0.0005}))")
+    page.kernel("lab.form.settings.load(lab.experiment.changed(**{'local.lr': 0.0005}))")
     page.page.locator(".flb-old .flb-text", has_text="Settings changed").wait_for()
     assert page.page.locator("[data-card=convergence]").evaluate("card => getComputedStyle(card).opacity") == "0.5"
     page.button("Start").click()
@@ -102,7 +102,7 @@ def test_a_broken_part_is_said_and_its_details_are_there_on_request(cell):
     broken = PARTS.replace("return fl.Mean().finish(total, weights, expected)", "return total['no such row']")
     broken = broken.replace("Loudest", "Broken").replace("OddEven", "Unused")   # the kernel is shared
     page = opened(cell)
-    page.kernel(broken + "\nlab.form.show(lab.experiment.changed(aggregate='broken'))")
+    page.kernel(broken + "\nlab.form.settings.load(lab.experiment.changed(aggregate='broken'))")
     page.button("Start").click()
     alert = page.page.locator(".jp-OutputArea-output [role=alert]", has_text="Error").first
     alert.wait_for(timeout=60_000)

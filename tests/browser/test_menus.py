@@ -44,7 +44,7 @@ def test_menus_have_groups_and_say_what_cannot_be_chosen(cell):
     assert shown.kernel("print(lab.experiment.aggregate.name, lab.experiment.privatise)").split() == ["krum", "None"]
 
     menu.locator("option", has_text=re.compile("^Gossip averaging .also changes")).wait_for(state="attached")
-    shown.kernel("lab.form.show(fl.recipe('dp-fedavg'))")   # while the focus is still in the menu
+    shown.kernel("lab.form.settings.load(fl.recipe('dp-fedavg'))")   # while the focus is still in the menu
     menu.locator("option", has_text=re.compile("^Median .not with Central DP")).wait_for(state="attached")
     slot.locator("summary").wait_for()
 

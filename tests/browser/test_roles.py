@@ -107,7 +107,8 @@ def test_a_researcher_compares_names_opens_and_deletes_runs(lab):
     find = page.page.locator
     names, ticks = find(".flr tbody .flr-name button"), find(".flr-tick input")
     run(page)
-    end = page.kernel("print(f'{100 * lab.run.history.accuracy.iloc[-1]:.1f}'); lab.form.submit({'rounds': 2})").strip()
+    end = page.kernel("print(f'{100 * lab.run.history.accuracy.iloc[-1]:.1f}'); "
+                      "lab.form.settings.submit({'rounds': 2})").strip()
     run(page)
     expect(find(".flb-against")).to_contain_text("Rounds: 6 → 2. In round 2, against “FedAvg” in round 6")
     page.open_page("Runs")

@@ -24,7 +24,7 @@ def choices() -> Iterator[tuple[str, fl.Experiment]]:
     lab.setup.handle({"op": "load"})
     for key in MENUS:
         for value in filter(None, lab.setup.featured[key]):
-            lab.form.show(usual)
+            lab.form.settings.load(usual)
             lab.setup.handle({"op": "set", "key": key, "value": value})
             if lab._state.has_conflict:
                 lab.setup.handle({"op": "act", "label": lab.setup.state["notice"]["actions"][0]})

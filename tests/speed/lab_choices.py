@@ -28,7 +28,7 @@ def main() -> None:
             if key == "method" and fl.recipe(value).task.name != usual.task.name:
                 continue
             for _ in range(2):
-                lab.form.show(usual)
+                lab.form.settings.load(usual)
                 took[value] = answer(lab, op="set", key=key, value=value)
         slowest = max(took, key=took.get)
         print(f"{key:12} {len(took):7} {median(took.values()):10.0f} {took[slowest]:11.0f}  {slowest}", flush=True)

@@ -176,6 +176,6 @@ def test_the_lab_loads_a_published_setting_without_starting_it(tmp_path):
     lab = fl.Lab(out=tmp_path, name=str(tmp_path))
     index = [title for title, _ in lab.examples.entries].index("Reproduce: FLamby's heart disease")
     lab.examples._handle_custom_msg({"index": index}, [])
-    assert lab.experiment == SETTINGS["flamby-heart"].cases[0].experiment and not lab.form.problem
+    assert lab.experiment == SETTINGS["flamby-heart"].cases[0].experiment and not lab.form.settings.problem
     assert "Published: 74.8" in lab._point.value and lab.opened and not lab.busy and not any(tmp_path.iterdir())
     lab.retire()

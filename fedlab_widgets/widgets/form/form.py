@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import ipywidgets as w
 import traitlets
@@ -26,7 +26,7 @@ if TYPE_CHECKING:   # a lab opens with its form closed, and without the recipes 
 
 
 class Form(w.VBox):
-    """A lab's settings as a form. `experiment` is always a valid one; `problem` says what the last change lacks.
+    """A lab's settings as a form.
 
     Args:
         settings: Those that it shows and edits.
@@ -34,12 +34,10 @@ class Form(w.VBox):
 
     >>> form = Form(Settings(Experiment()))
     >>> form.field("rounds").control.value = 0
-    >>> form.experiment.rounds, form.problem[:25]
+    >>> form.settings.experiment.rounds, form.settings.problem[:25]
     (30, 'rounds = 0 is not allowed')
     """
 
-    experiment = traitlets.Any()
-    problem = traitlets.Unicode("")
     upload = traitlets.Any()   # the panel for the user's file while it is open, which the lab shows
 
     def __init__(self, settings: Settings, show: tuple[str, ...] = ()):
@@ -51,7 +49,6 @@ class Form(w.VBox):
         self.settings.observe(self._follow, "revision")
         self.settings.observe(self._follow_lock, "is_locked")
         self.settings.observe(self._ask_for_data, "awaited_data")
-        self._follow()
         WATCHERS.add(self)
 
     @cached_property
@@ -80,18 +77,6 @@ class Form(w.VBox):
         self.unfold()
         return super()._repr_mimebundle_(**kwargs)
 
-    def show(self, experiment: Experiment) -> None:
-        """Set all controls from an experiment; what was typed and refused is forgotten."""
-        self.settings.load(experiment)
-
-    def submit(self, changes: dict[str, Any]) -> str:
-        """Apply changes by dotted path, as a user would. "" where they are taken; else why not, and nothing changes."""
-        return self.settings.submit(changes)
-
-    def choose_method(self, name: str) -> None:
-        """Replace the method with a recipe's or the user's own, and keep the setting."""
-        self.settings.choose_method(name)
-
     def refresh(self) -> None:
         """Read the catalogue again: new parts are in the dropdowns, and parts that were defined again are taken."""
         with self.host.mutex, self.host.silence():
@@ -100,7 +85,7 @@ class Form(w.VBox):
             problem = self.settings.refresh()
             self._follow()
             if problem:
-                self.settings.problem = self.problem = problem
+                self.settings.problem = problem
 
     @property
     def task_field(self) -> TaskField | None:
@@ -145,17 +130,10 @@ class Form(w.VBox):
             WATCHERS.discard(self)
             close_all(self)
 
-    @traitlets.observe("experiment")
-    def _given(self, change) -> None:
-        if change.new is not self.settings.experiment:
-            self.show(change.new)
-
     def _follow(self, _: object = None) -> None:
         """Show the experiment as it is now, and what waits."""
         for section in vars(self).get("sections", {}).values():
             section.show()
-        self.problem = self.settings.problem
-        self.experiment = self.settings.experiment
 
     def _follow_lock(self, _: object) -> None:
         for node in self._built():

@@ -23,7 +23,7 @@ def test_values_reach_the_table_and_slices_the_fairness_page(notebook):
     page.button("Find the worst slices").click()
     page.page.locator(".fl-slices tbody tr").first.wait_for(timeout=120_000)
     page.page.locator(".fl-slices").scroll_into_view_if_needed()
-    page.kernel("lab.form.show(fl.recipe('hiring-agents'))")
+    page.kernel("lab.form.settings.load(fl.recipe('hiring-agents'))")
     page.button("Start").click()
     page.wait_for("b.dataset.run == 2 && b.dataset.state === 'done'")
     page.open_page("Method state")

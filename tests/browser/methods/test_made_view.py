@@ -17,7 +17,7 @@ def test_what_a_model_makes_is_shown(notebook):
     for name, method, changes, last in (("points", "diffusion-experts", "rounds=3", "After round 3: 400 points"),
                                         ("digits", "diffusion-experts", "rounds=2, task='digits'", "2: drawn above"),
                                         ("prompt", "dp-opt", "rounds=30", "After round 30: leader")):
-        shown.kernel(f"lab.form.show(fl.recipe('{method}').changed({changes}))")
+        shown.kernel(f"lab.form.settings.load(fl.recipe('{method}').changed({changes}))")
         shown.button("Start").click()
         made.get_by_text(last).wait_for(timeout=180_000)
         for look, width in (("Dark", 760), ("Light", 1366)):

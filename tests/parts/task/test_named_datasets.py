@@ -234,17 +234,18 @@ def test_the_menu_asks_first_and_uses_the_dataset_afterwards(hub, publish):
     field.control.value = "femnist"
     panel = field.download
     assert panel in field.box.children and "201 MB" in panel.offer.value
-    assert hub.requests == [] and form.experiment.task == fl.Adult() and field.control.value == "femnist"
+    assert hub.requests == [] and form.settings.experiment.task == fl.Adult() and field.control.value == "femnist"
     for hub.fault in ("unavailable", None):
         panel.button.click()
         panel.thread.join()
         assert ("could not be downloaded" in panel.status.value) == bool(hub.fault)
-    assert (form.experiment.task, form.experiment.partition, field.download) == (fl.FEMNIST(), fl.Natural(), None)
+    e = form.settings.experiment
+    assert (e.task, e.partition, field.download) == (fl.FEMNIST(), fl.Natural(), None)
     field.control.value = "cifar10"
     field.control.value = "heart_disease"
-    assert (form.experiment.task, field.download) == (fl.HeartDisease(), None)
+    assert (form.settings.experiment.task, field.download) == (fl.HeartDisease(), None)
     field.control.value = "cifar10"
-    form.submit({"task": "parkinsons"})
+    form.settings.submit({"task": "parkinsons"})
     assert (field.control.value, field.download) == ("parkinsons", None)
     form.close()
 
@@ -256,5 +257,5 @@ def test_a_form_given_a_missing_dataset_offers_it_and_keeps_its_fields(publish):
     form.settings.observe(changes.append, "revision")
     panel.button.click()
     panel.thread.join()
-    assert len(changes) == 1 and form.experiment.task.writers == 2 and form.field("task").download is None
+    assert len(changes) == 1 and form.settings.experiment.task.writers == 2 and form.field("task").download is None
     form.close()

@@ -176,13 +176,13 @@ def test_the_form_offers_your_file_and_opens_the_panel(form):
     offered = [name for name, _ in field.control.options]
     assert offered[-1] == "Your file…" and {"adult", "digits", "mnist"} < {value for _, value in field.control.options}
     choose(form, "Your file…")
-    assert form.upload is field.panel and form.experiment.task == fl.Digits() and form.problem == ""
+    assert form.upload is field.panel and form.settings.experiment.task == fl.Digits() and form.settings.problem == ""
     form.field("rounds").control.value = 7   # the panel stays open while other things change
     assert field.control.label == "Your file…" and form.upload is field.panel
     sent(field.panel, "people.csv", CSV)
     field.panel.button.click()
     field.panel.status.thread.join(20)
-    assert form.experiment.task.title == "people.csv" and form.experiment.partition == fl.Natural()
+    assert form.settings.experiment.task.title == "people.csv" and form.settings.experiment.partition == fl.Natural()
     assert sorted(name for name, _ in field.control.options) == sorted([*offered, "people.csv"])
     assert field.control.label == "people.csv" and form.upload is None
     assert "Your data. 60 rows were read and 60 are used." in field.says.value
@@ -190,11 +190,11 @@ def test_the_form_offers_your_file_and_opens_the_panel(form):
     assert form.sections["Fairness"].button.description == "Fairness: no mitigation"
     choose(form, "Your file…")
     choose(form, "people.csv")   # back, with nothing changed
-    assert form.experiment.task.title == "people.csv" and form.upload is None
+    assert form.settings.experiment.task.title == "people.csv" and form.upload is None
     choose(form, "digits")
-    assert form.experiment.task == fl.Digits()
+    assert form.settings.experiment.task == fl.Digits()
     choose(form, "people.csv")
-    assert form.experiment.task.title == "people.csv"
+    assert form.settings.experiment.task.title == "people.csv"
 
 
 def test_a_partition_that_the_rows_cannot_have_becomes_one_that_they_can(form):
@@ -203,13 +203,13 @@ def test_a_partition_that_the_rows_cannot_have_becomes_one_that_they_can(form):
     sent(field.panel, "people.csv", CSV)
     field.panel.client.value = NOTHING
     field.panel.use()
-    assert form.experiment.partition == fl.Dirichlet(clients=4)   # it can be dealt out so, and stays
+    assert form.settings.experiment.partition == fl.Dirichlet(clients=4)   # it can be dealt out so, and stays
     field.panel.client.value = "hospital"
     field.panel.use()
-    assert form.experiment.partition == fl.Natural()
+    assert form.settings.experiment.partition == fl.Natural()
     field.panel.client.value = NOTHING
     field.panel.use()
-    assert form.experiment.partition == fl.ByGroup()   # sex is compared
+    assert form.settings.experiment.partition == fl.ByGroup()   # sex is compared
     assert "these data have no client column, so the partition is now by group." in text(field.says).lower()
 
 
@@ -220,36 +220,37 @@ def test_another_data_set_takes_a_partition_that_it_can_have(form, name, partiti
     sent(field.panel, "people.csv", CSV)
     field.panel.use()
     seen = []
-    form.observe(lambda change: seen.append(change.new), "experiment")
+    form.settings.observe(lambda change: seen.append(change.new), "experiment")
     choose(form, name)
-    assert [(e.task.name, e.partition) for e in seen] == [(name, partition)] and form.problem == ""   # in one change
+    assert [(e.task.name, e.partition) for e in seen] == [(name, partition)]
+    assert form.settings.problem == ""   # in one change
     form.field("rounds").control.value = 7
     assert said in text(field.says).lower()
-    form.show(form.experiment.changed(partition="iid"))
+    form.settings.load(form.settings.experiment.changed(partition="iid"))
     assert said not in text(field.says).lower()
 
 
 def test_a_file_waits_for_its_target_and_start_applies_the_open_form(form):
-    start, field = form.experiment, form.field("task")
+    start, field = form.settings.experiment, form.field("task")
     choose(form, "Your file…")
     sent(field.panel, "people.csv", CSV, target=None)
     assert text(field.panel.status).strip() == "Choose the target: the column to predict."
     with pytest.raises(fl.BadInput, match="Choose the target"):
         form.settings.current()
-    assert form.experiment is start
+    assert form.settings.experiment is start
     field.panel.outcome.value = "readmitted"
     first = form.settings.current()
     assert (first.task.labels, first.partition) == (("no", "yes"), fl.Natural())
     choose(form, "Your file…")
     field.panel.sensitive.value = NOTHING   # after the data were used
-    assert form.experiment.task.groups == first.task.groups != form.settings.current().task.groups
+    assert form.settings.experiment.task.groups == first.task.groups != form.settings.current().task.groups
     field.panel.client.value = "hospital"
-    form.show(start)
+    form.settings.load(start)
     assert form.settings.current() is start
 
 
 def test_a_file_that_was_only_looked_at_leaves_nothing_behind(form):
-    start = form.experiment
+    start = form.settings.experiment
     choose(form, "Your file…")
     sent(form.field("task").panel, "people.csv", CSV)
     choose(form, "digits")
@@ -258,7 +259,7 @@ def test_a_file_that_was_only_looked_at_leaves_nothing_behind(form):
 
 @pytest.mark.parametrize("pending", ["no file", "download", "path", "columns"])
 def test_start_refuses_data_that_are_not_ready(form, pending):
-    start, field = form.experiment, form.field("task")
+    start, field = form.settings.experiment, form.field("task")
     choose(form, "cifar10" if pending == "download" else "Your file…")
     if pending in ("path", "columns"):
         sent(field.panel, "people.csv", CSV)
@@ -268,43 +269,44 @@ def test_start_refuses_data_that_are_not_ready(form, pending):
         field.panel.sensitive.value = field.panel.outcome.value
     with pytest.raises(fl.BadInput):
         form.settings.current()
-    form.show(start)
+    form.settings.load(start)
     assert form.settings.current() is start and not form.settings.awaited_data
 
 
 def test_a_partition_that_fits_stays_with_another_data_set(form):
     choose(form, "adult")
-    assert form.experiment.partition == fl.Dirichlet(clients=4) and "split" not in text(form.field("task").says)
-    form.show(form.experiment.changed(partition=fl.Masked()))
+    assert form.settings.experiment.partition == fl.Dirichlet(clients=4)
+    assert "split" not in text(form.field("task").says)
+    form.settings.load(form.settings.experiment.changed(partition=fl.Masked()))
     choose(form, "digits")
-    assert form.experiment.partition == fl.Dirichlet()
+    assert form.settings.experiment.partition == fl.Dirichlet()
     assert "masked disparity, so it is now dirichlet" in text(form.field("task").says).lower()
 
 
 def test_a_quick_start_does_not_give_its_name_to_other_data(form):
     quick = {q.experiment.name: q.experiment for q in STARTS}
     for name, then in (("who-is-treated-differently", "fedavg"), ("a-liar-among-us", "fedavg")):
-        form.show(quick[name])
+        form.settings.load(quick[name])
         choose(form, "Your file…")
         sent(form.field("task").panel, "people.csv", CSV)
         form.field("task").panel.use()
-        assert form.experiment.task.title == "people.csv" and form.experiment.name == then
-    form.show(quick["who-is-treated-differently"])
+        assert form.settings.experiment.task.title == "people.csv" and form.settings.experiment.name == then
+    form.settings.load(quick["who-is-treated-differently"])
     choose(form, "Your file…")
     choose(form, "adult")   # back to the same data
-    assert form.experiment.name == "who-is-treated-differently"
+    assert form.settings.experiment.name == "who-is-treated-differently"
     choose(form, "digits")
-    assert form.experiment.name == "fedavg"
-    form.show(quick["a-liar-among-us"].changed(name="mine"))
+    assert form.settings.experiment.name == "fedavg"
+    form.settings.load(quick["a-liar-among-us"].changed(name="mine"))
     choose(form, "adult")
-    assert form.experiment.name == "mine"
+    assert form.settings.experiment.name == "mine"
 
 
 def test_more_clients_than_rows_are_left_to_the_picture(form):
-    form.show(fl.Experiment(partition=fl.IID(clients=5000)))
+    form.settings.load(fl.Experiment(partition=fl.IID(clients=5000)))
     choose(form, "adult")
     choose(form, "digits")   # 1,437 training rows
-    assert form.experiment.partition == fl.IID(clients=5000) and form.experiment.task == fl.Digits()
+    assert form.settings.experiment.partition == fl.IID(clients=5000) and form.settings.experiment.task == fl.Digits()
 
 
 def test_while_a_run_goes_the_data_stay(form, tmp_path):
@@ -318,8 +320,8 @@ def test_while_a_run_goes_the_data_stay(form, tmp_path):
     form.settings.is_locked = False
     assert not field.panel.button.disabled
     field.panel.use()
-    assert form.experiment.task.title == "people.csv"
-    run = fl.run(form.experiment.changed(rounds=1), tmp_path / "run", progress=False)
+    assert form.settings.experiment.task.title == "people.csv"
+    run = fl.run(form.settings.experiment.changed(rounds=1), tmp_path / "run", progress=False)
     assert run.status == "finished" and [c["name"] for c in run.events[0].clients] == ["A", "B", "C"]
 
 

@@ -22,18 +22,18 @@ def form(request):
 )
 def test_the_box_returns_a_typed_value_to_automatic(form, private, name, typed):
     if private:
-        form.submit({"local": fl.SGD().private()})
-    before = form.experiment
+        form.settings.submit({"local": fl.SGD().private()})
+    before = form.settings.experiment
     field = form.field(f"local.{name}")
     assert field.auto.value
     field.control.value = field.kind.write(typed)
     assert not field.auto.value
     field.auto.value = True
-    assert form.experiment == before
-    assert not form.problem
+    assert form.settings.experiment == before
+    assert not form.settings.problem
     field.auto.value = False
-    assert field.path not in form.experiment.automatic
-    assert getattr(form.experiment.local, name) == getattr(before.local, name)
+    assert field.path not in form.settings.experiment.automatic
+    assert getattr(form.settings.experiment.local, name) == getattr(before.local, name)
 
 
 @pytest.mark.parametrize("optimiser", [fl.SGD().private(), fl.Adam().private(), fl.Adam()], ids=repr)
@@ -41,17 +41,17 @@ def test_automatic_steps_become_the_automatic_epochs(optimiser):
     e = fl.Experiment(task=fl.Digits(), local=optimiser)
     form = form_of(e.changed(**{"local.steps": 5}))
     form.field("local.steps").auto.value = True
-    assert form.experiment == e
+    assert form.settings.experiment == e
     form.close()
 
 
 def test_typing_epsilon_says_what_followed(form):
     said = choose(form.settings, "epsilon", 3)
-    rate = form.experiment.local.lr
+    rate = form.settings.experiment.local.lr
     assert said == f"DP-SGD is now on. Adjusted automatically: learning rate 0.1 → {rate}."
     assert f"learning rate {rate} (auto)" in form.sections["Local training"].summary()
     assert form.sections["Privacy"].summary() == "DP-SGD (see Local training); no client-level mechanism"
     for key, value in (("epsilon", 1), ("rounds", 10)):
-        rate = form.experiment.local.lr
+        rate = form.settings.experiment.local.lr
         said = choose(form.settings, key, value)
-        assert said == f"Adjusted automatically: learning rate {rate} → {form.experiment.local.lr}."
+        assert said == f"Adjusted automatically: learning rate {rate} → {form.settings.experiment.local.lr}."

@@ -38,7 +38,7 @@ def made():
 def form(made):
     """The form as if it had just been made, with the fields of all sections."""
     made.settings.is_locked = False
-    made.show(fl.Experiment())
+    made.settings.load(fl.Experiment())
     made.refresh()   # parts that a test entered are gone
     WATCHERS.add(made)
     yield made
@@ -101,15 +101,15 @@ FITS |= {("task", name): fl.Experiment(task=name) for name, cls in catalogue("ta
 
 
 def test_a_partition_by_columns_can_switch_to_named_columns(form):
-    form.show(fl.recipe("vertical"))
+    form.settings.load(fl.recipe("vertical"))
     typed(form, "partition.clients|columns", "columns")
     typed(form, "partition.columns", "age, race; occupation")
-    assert form.experiment.partition.columns == (("age", "race"), ("occupation",))
+    assert form.settings.experiment.partition.columns == (("age", "race"), ("occupation",))
 
 
 def test_every_field_of_an_experiment_has_a_control(form):
     there = {leaf.path for leaf in form.fields()}
-    assert set(paths_of(form.experiment)) <= there
+    assert set(paths_of(form.settings.experiment)) <= there
 
 
 def test_on_opening_there_are_lines_and_no_field():
@@ -133,17 +133,17 @@ def test_on_opening_there_are_lines_and_no_field():
     ("topology", "attack_edges")])
 def test_a_part_can_be_chosen_and_shows_its_fields(form, slot, name):
     nested = {"topology": "gossip", "oracle": "heavy-hitters"}
-    form.show(fl.recipe(nested[slot]) if slot in nested else FITS.get((slot, name), fl.Experiment()))
+    form.settings.load(fl.recipe(nested[slot]) if slot in nested else FITS.get((slot, name), fl.Experiment()))
     path = PLACES.get(slot, slot)
     many = isinstance(form.field(path), PartList)
     if many:
-        form.experiment = form.experiment.changed(**{path: ()})
+        form.settings.load(form.settings.experiment.changed(**{path: ()}))
         added(form, path, name)
     else:
         typed(form, path, name)
-    assert form.problem == ""
+    assert form.settings.problem == ""
     cls, there = catalogue(slot)[name], {leaf.path for leaf in form.fields()}
-    at = f"{path}.0" if isinstance(value_at(form.experiment, path), tuple) else path
+    at = f"{path}.0" if isinstance(value_at(form.settings.experiment, path), tuple) else path
     assert {f"{at}.{n}" for n in cls.model_fields if n not in hidden_fields(cls)} <= there
     if not many:
         assert form.field(path).says.value
@@ -194,46 +194,48 @@ def plain(form, experiment):
 
 @pytest.mark.parametrize("experiment", [fl.Experiment(attack="sign_flip", encode="top_k"), fl.recipe("dp-fedavg")])
 def test_changing_a_control_changes_exactly_its_path(form, experiment):
-    form.show(experiment)
+    form.settings.load(experiment)
     tried = 0
     for path in [*plain(form, experiment)]:
         typed(form, path, another(form.field(path)))
-        if form.problem:   # neighbours: what privacy needs of the mean, and partial work of the epochs
-            assert ("raise local.epochs" in form.problem if path == "local.stragglers" else
-                    "privatise = CentralDP cannot" in form.problem and path.startswith("aggregate.")), form.problem
-            assert form.experiment == experiment
+        if form.settings.problem:   # neighbours: what privacy needs of the mean, and partial work of the epochs
+            assert ("raise local.epochs" in form.settings.problem if path == "local.stragglers" else
+                    "privatise = CentralDP cannot" in form.settings.problem and path.startswith("aggregate.")
+            ), form.settings.problem
+            assert form.settings.experiment == experiment
         else:
-            assert changes(experiment, form.experiment) == {re.sub(r"\.\d+\..*", "", path)}   # a list as a whole
+            changed = re.sub(r"\.\d+\..*", "", path)   # a list as a whole
+            assert changes(experiment, form.settings.experiment) == {changed}
         tried += 1
-        form.show(experiment)
+        form.settings.load(experiment)
     assert tried > 18
 
 
 def test_a_refused_change_validates_it_twice_at_most(form, validated):
     typed(form, "rounds", 0)
-    assert len(validated) <= 2 and form.problem
+    assert len(validated) <= 2 and form.settings.problem
 
 
 def test_a_change_from_elsewhere_is_taken_or_leaves_all_as_it_was(form):
     typed(form, "partition.skew", 2.0)   # waits
-    before = form.problem
-    assert form.submit({"rounds": 0}).startswith("rounds = 0 is not allowed")
-    assert form.experiment == fl.Experiment() and form.problem == before
+    before = form.settings.problem
+    assert form.settings.submit({"rounds": 0}).startswith("rounds = 0 is not allowed")
+    assert form.settings.experiment == fl.Experiment() and form.settings.problem == before
     typed(form, "partition.skew", 0.5)
-    assert form.submit({"rounds": 3, "seed": 4}) == ""
-    assert (form.experiment.rounds, form.experiment.seed) == (3, 4)
+    assert form.settings.submit({"rounds": 3, "seed": 4}) == ""
+    assert (form.settings.experiment.rounds, form.settings.experiment.seed) == (3, 4)
 
 
 def test_a_bad_value_stays_typed_is_said_and_leaves_the_experiment(form):
     typed(form, "partition.skew", 2.0)
     leaf = form.field("partition.skew")
-    assert form.experiment == fl.Experiment() and leaf.control.value == 2.0
-    assert form.problem.startswith("partition.skew = 2.0 is not allowed: expected a number from 0 to 1")
+    assert form.settings.experiment == fl.Experiment() and leaf.control.value == 2.0
+    assert form.settings.problem.startswith("partition.skew = 2.0 is not allowed: expected a number from 0 to 1")
     assert "from 0 to 1" in leaf.wrong.value and leaf.wrong in leaf.row.children
     typed(form, "rounds", 5)
-    assert form.experiment.rounds == 5 and leaf.control.value == 2.0 and form.problem
+    assert form.settings.experiment.rounds == 5 and leaf.control.value == 2.0 and form.settings.problem
     typed(form, "partition.skew", 0.5)
-    assert form.problem == "" and leaf.wrong is None and form.experiment.partition.skew == 0.5
+    assert form.settings.problem == "" and leaf.wrong is None and form.settings.experiment.partition.skew == 0.5
 
 
 @pytest.mark.parametrize(("path", "text", "says"), [
@@ -242,35 +244,39 @@ def test_a_bad_value_stays_typed_is_said_and_leaves_the_experiment(form):
     ("schedule.clients", "0.5, x", "integer")])
 def test_what_cannot_be_read_is_refused_in_words(form, path, text, says):
     typed(form, path, text)
-    assert says in form.problem and form.field(path).control.value == text and form.experiment == fl.Experiment()
+    assert says in form.settings.problem and form.field(path).control.value == text
+    assert form.settings.experiment == fl.Experiment()
 
 
 def test_the_radio_clears_the_other_alternative_and_remembers(form):
     typed(form, "local.epochs", 3)
     typed(form, "local.epochs|steps", "steps")
-    assert (form.experiment.local.epochs, form.experiment.local.steps) == (None, field_texts.STARTS["local.steps"])
+    local = form.settings.experiment.local
+    assert (local.epochs, local.steps) == (None, field_texts.STARTS["local.steps"])
     assert form.field("local.steps").box in form.field("local.epochs|steps").box.children
     typed(form, "local.steps", 7)
     typed(form, "local.epochs|steps", "epochs")
-    assert (form.experiment.local.epochs, form.experiment.local.steps) == (3, None)
+    assert (form.settings.experiment.local.epochs, form.settings.experiment.local.steps) == (3, None)
 
 
 def test_target_epsilon(form):
-    form.experiment = fl.recipe("dp-fedavg").changed(**{"privatise.noise_multiplier": 1.0})
+    form.settings.load(fl.recipe("dp-fedavg").changed(**{"privatise.noise_multiplier": 1.0}))
     typed(form, "privatise.noise_multiplier|epsilon", "epsilon")
-    assert form.experiment.privatise.epsilon == 3.0 and form.experiment.privatise.noise_multiplier is None
+    assert form.settings.experiment.privatise.epsilon == 3.0
+    assert form.settings.experiment.privatise.noise_multiplier is None
     assert form.sections["Privacy"].button.description == "Privacy: Central DP, clipping norm 0.5, ε 3, δ 1e-05"
 
 
 def test_a_choice_sets_what_it_needs_and_says_so(form):
     typed(form, "privatise", "central_dp")
-    assert form.experiment.privatise == fl.CentralDP(noise_multiplier=None, epsilon=3.0) and form.problem == ""
-    assert form.experiment.aggregate.denominator == "expected"
+    assert form.settings.experiment.privatise == fl.CentralDP(noise_multiplier=None, epsilon=3.0)
+    assert form.settings.problem == ""
+    assert form.settings.experiment.aggregate.denominator == "expected"
     assert "This also set Aggregator to Mean" in form.field("privatise").says.value
-    form.show(fl.Experiment())
+    form.settings.load(fl.Experiment())
     added(form, "local.correct", "control_variate")
-    assert form.experiment.local.correct == (fl.ControlVariate(),) and form.problem == ""
-    assert form.experiment.aggregate == fl.Mean()   # it needs nothing else
+    assert form.settings.experiment.local.correct == (fl.ControlVariate(),) and form.settings.problem == ""
+    assert form.settings.experiment.aggregate == fl.Mean()   # it needs nothing else
 
 
 def test_noise_asks_for_clients_to_hide_among(form):
@@ -278,13 +284,13 @@ def test_noise_asks_for_clients_to_hide_among(form):
     more = form.field("privatise").advice
     assert more.description == "With 10 clients the noise dominates the updates: use 500"
     more.click()
-    assert form.experiment.partition.clients == 500 and form.field("privatise").advice is None
+    assert form.settings.experiment.partition.clients == 500 and form.field("privatise").advice is None
 
 
 def test_what_is_set_stays_where_it_still_has_a_meaning(form):
     typed(form, "partition.clients", 50)
     typed(form, "partition", "dirichlet")
-    assert form.experiment.partition == fl.Dirichlet(clients=50)
+    assert form.settings.experiment.partition == fl.Dirichlet(clients=50)
 
 
 def test_a_lesson_shows_what_it_needs_and_keeps_the_rest(refused):
@@ -293,19 +299,19 @@ def test_a_lesson_shows_what_it_needs_and_keeps_the_rest(refused):
     titles = [c.description.split(":")[0] for c in walk(form) if "fl-section" in classes(c)]
     assert titles == ["Partition", "Learning rate"]
     typed(form, "partition", "iid")
-    form.submit({"rounds": 5})
-    assert form.experiment.rounds == 20 and form.experiment.partition == fl.IID()
+    form.settings.submit({"rounds": 5})
+    assert form.settings.experiment.rounds == 20 and form.settings.experiment.partition == fl.IID()
     refused(lambda: form_of(show=("aggregator",)).unfold(), "aggregator", "not a setting of an experiment")
 
 
 def test_lists_of_parts_grow_and_shrink(form):
     added(form, "local.correct", "proximal")
     typed(form, "local.correct.0.mu", 0.5)
-    assert form.experiment.local.correct == (fl.Proximal(mu=0.5),)
+    assert form.settings.experiment.local.correct == (fl.Proximal(mu=0.5),)
     form.field("evaluate.readings").rows[1][2].click()
-    assert [r.name for r in form.experiment.evaluate.readings] == ["accuracy", "decomposition"]
+    assert [r.name for r in form.settings.experiment.evaluate.readings] == ["accuracy", "decomposition"]
     form.field("local.correct").rows[0][2].click()
-    assert form.experiment.local.correct == ()
+    assert form.settings.experiment.local.correct == ()
 
 
 @pytest.fixture
@@ -329,10 +335,10 @@ def own():
 def test_a_new_part_appears_after_refresh_even_with_a_field_without_a_default(form, own):
     form.refresh()
     typed(form, "partition", "late_share")
-    assert form.experiment.partition == own(share=1.0) and form.problem == ""
+    assert form.settings.experiment.partition == own(share=1.0) and form.settings.problem == ""
     assert "Share of rows" in form.field("partition.share").word.sentence
     typed(form, "partition.share", 0.25)
-    assert form.experiment.partition.share == 0.25
+    assert form.settings.experiment.partition.share == 0.25
 
 
 @pytest.mark.parametrize("path", ["partition", "aggregate"])   # open from the start, and in a section opened before
@@ -341,7 +347,8 @@ def test_a_new_part_is_in_the_menus_of_an_open_form_at_once(form, path):
     try:
         fl.part(type("Sudden", (base,), {"__doc__": "A part from a cell."}))
         assert "sudden" in dict(control.options).values()
-        assert control.value == getattr(form.experiment, path).name and form.experiment == fl.Experiment()
+        assert control.value == getattr(form.settings.experiment, path).name
+        assert form.settings.experiment == fl.Experiment()
     finally:
         _CATALOGUE[path].pop("sudden", None)
 
@@ -357,9 +364,9 @@ def test_a_part_that_is_defined_again_shows_its_new_fields(form, own):
 
     fl.part(LateShare)
     form.refresh()
-    assert form.experiment.partition.rest is False and type(form.experiment.partition) is LateShare
+    assert form.settings.experiment.partition.rest is False and type(form.settings.experiment.partition) is LateShare
     typed(form, "partition.rest", True)
-    assert form.experiment.partition.rest is True
+    assert form.settings.experiment.partition.rest is True
 
 
 def test_a_change_on_another_thread_waits_while_the_form_sets_its_controls(form):
@@ -368,9 +375,9 @@ def test_a_change_on_another_thread_waits_while_the_form_sets_its_controls(form)
         worker = threading.Thread(target=control.set_state, args=({"value": 7},))
         worker.start()
         worker.join(0.2)
-        assert form.experiment.rounds == 30
+        assert form.settings.experiment.rounds == 30
     worker.join(5)
-    assert form.experiment.rounds == 7 and not worker.is_alive()
+    assert form.settings.experiment.rounds == 7 and not worker.is_alive()
 
 
 def test_a_broken_validator_is_said_and_raises_nothing(form):
@@ -393,7 +400,7 @@ def test_a_broken_validator_is_said_and_raises_nothing(form):
     try:
         form.refresh()
         typed(form, "partition", "brittle")
-        assert "no luck" in form.problem and form.experiment == fl.Experiment()
+        assert "no luck" in form.settings.problem and form.settings.experiment == fl.Experiment()
     finally:
         del _CATALOGUE["partition"]["brittle"]
 
@@ -402,10 +409,10 @@ def test_a_broken_validator_is_said_and_raises_nothing(form):
 def test_show_sets_and_explains_every_control_and_changes_nothing(form, name):
     experiment, seen = fl.recipe(name), []
     hear = lambda change: seen.append(change["new"])   # noqa: E731
-    form.observe(hear, "experiment")
-    form.show(experiment)
-    form.unobserve(hear, "experiment")
-    assert form.experiment is experiment and seen in ([], [experiment])
+    form.settings.observe(hear, "experiment")
+    form.settings.load(experiment)
+    form.settings.unobserve(hear, "experiment")
+    assert form.settings.experiment is experiment and seen in ([], [experiment])
     assert form.field("rounds").control.value == experiment.rounds
     assert form.field("method").control.value == name
     for path in plain(form, experiment):
@@ -425,34 +432,34 @@ def test_every_recipe_can_be_shown(form, name):
 
 
 def test_nets_of_ones_own_stay_and_a_method_that_cannot_train_them_is_refused(form):
-    form.show(mine := fl.recipe("fedmd").changed(net=["logistic", "mlp"]))
+    form.settings.load(mine := fl.recipe("fedmd").changed(net=["logistic", "mlp"]))
     typed(form, "method", "local-only")
-    assert form.experiment.net == mine.net
+    assert form.settings.experiment.net == mine.net
     typed(form, "method", "fedavg")
-    assert not form.problem and form.experiment.net == mine.net
+    assert not form.settings.problem and form.settings.experiment.net == mine.net
     typed(form, "method", "fedproto")
-    assert form.experiment.problems() and form.experiment.net == mine.net
+    assert form.settings.experiment.problems() and form.settings.experiment.net == mine.net
 
 
 def test_the_method_says_what_was_changed_since(form):
     typed(form, "method", "fedprox")
-    assert form.experiment.local.correct == (fl.Proximal(mu=0.01),)
+    assert form.settings.experiment.local.correct == (fl.Proximal(mu=0.01),)
     typed(form, "aggregate", "median")
     assert "Differs from the recipe in: Aggregator." in form.field("method").says.value
-    form.show(form.experiment.changed(name="my own"))
+    form.settings.load(form.settings.experiment.changed(name="my own"))
     assert form.field("method").control.value == "my own"
 
 
 def test_summaries_follow(form):
     said = {title: section.button.description for title, section in form.sections.items()}
     assert said["Privacy"] == "Privacy: none" and said["Attack"] == "Attack: none, all clients are honest"
-    form.show(fl.recipe("dp-fedavg"))
+    form.settings.load(fl.recipe("dp-fedavg"))
     assert form.sections["Privacy"].button.description == (
         "Privacy: Central DP, clipping norm 0.5, ε 4, δ 1e-05")
     typed(form, "attack", "sign_flip")
     assert form.sections["Attack"].button.description == "Attack: Sign flipping, 20% malicious, scale 10"
     for ids, who in (((9,), "client 9"), ((1, 4), "clients 1 and 4"), ((1, 2, 4), "clients 1, 2 and 4")):
-        form.show(form.experiment.changed(**{"attack.malicious": ids}))
+        form.settings.load(form.settings.experiment.changed(**{"attack.malicious": ids}))
         assert f"Sign flipping, malicious {who}," in form.sections["Attack"].button.description
     typed(form, "privatise.clip", -1.0)
     assert "needs another value" in form.sections["Privacy"].button.description
@@ -461,13 +468,13 @@ def test_summaries_follow(form):
 def test_the_slider_and_the_number_follow_each_other(form):
     leaf = form.field("partition.skew")
     leaf.slider.set_state({"position": 0.25})
-    assert form.experiment.partition.skew == 0.25 and leaf.control.value == 0.25
+    assert form.settings.experiment.partition.skew == 0.25 and leaf.control.value == 0.25
     typed(form, "partition.skew", 0.5)
     assert leaf.slider.position == 0.5 and leaf.slider.said == "0.5"
     typed(form, "partition", "dirichlet")
     alpha = form.field("partition.alpha")
     typed(form, "partition.alpha", 0.001)
-    assert form.experiment.partition.alpha == 0.001 and alpha.slider.position == 0
+    assert form.settings.experiment.partition.alpha == 0.001 and alpha.slider.position == 0
     for number in (0.01, 0.1, 3.0, 1000.0):
         assert alpha.scale.number(alpha.scale.position(number)) == number
 
@@ -475,7 +482,7 @@ def test_the_slider_and_the_number_follow_each_other(form):
 def test_lock_disables_every_control_and_unlock_frees_it(form):
     form.fields()
     form.settings.is_locked = True
-    form.show(fl.recipe("scaffold").changed(partition="dirichlet", attack="sign_flip"))
+    form.settings.load(fl.recipe("scaffold").changed(partition="dirichlet", attack="sign_flip"))
     assert all(leaf.control.disabled for leaf in form.fields())
     assert all(b.disabled for leaf in form.fields() if isinstance(leaf, PartList) for *_, b in leaf.rows)
     form.settings.is_locked = False
@@ -497,9 +504,10 @@ def test_no_method_leaves_a_setting_behind(recipes, step):
     form = form_of(own)
     for pair in zip(names, names[step:] + names[:step], strict=True):
         for name in (*pair, "fedavg"):
-            form.choose_method(name)
-            assert (form.experiment.name == name) != bool(form.problem), pair   # else it waits, with the reason
-        assert form.experiment == own and not form.problem, pair
+            form.settings.choose_method(name)
+            # It is taken, or else it waits, with the reason.
+            assert (form.settings.experiment.name == name) != bool(form.settings.problem), pair
+        assert form.settings.experiment == own and not form.settings.problem, pair
 
 
 def test_privacy_asks_for_epsilon_first_and_says_plainly_what_it_changed(form):

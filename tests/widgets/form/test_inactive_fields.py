@@ -56,7 +56,9 @@ def enter(field, value):
 
 
 def refusals(form):
-    return [problem.paths[0] for problem in ineffective(form.experiment, client_count(form.experiment))]
+    return [
+        problem.paths[0] for problem in ineffective(form.settings.experiment, client_count(form.settings.experiment))
+    ]
 
 
 def test_a_field_follows_its_switch_and_its_value_returns():
@@ -65,17 +67,17 @@ def test_a_field_follows_its_switch_and_its_value_returns():
     enter(form.field("local.schedule"), "exponential")
     enter(visible(form)["local.lr_decay"], 0.5)
     enter(form.field("local.schedule"), "constant")
-    assert "local.lr_decay" not in visible(form) and form.experiment.local.lr_decay == START.local.lr_decay
+    assert "local.lr_decay" not in visible(form) and form.settings.experiment.local.lr_decay == START.local.lr_decay
     enter(form.field("local.schedule"), "step")
-    assert "local.lr_decay" in visible(form) and form.experiment.local.lr_decay == 0.5
+    assert "local.lr_decay" in visible(form) and form.settings.experiment.local.lr_decay == 0.5
 
 
 def test_a_value_that_was_typed_in_vain_is_shown_and_refused():
     form = form_of(START.changed(local__lr_decay=0.5))
     assert "local.lr_decay" in visible(form) and refusals(form) == ["local.lr_decay"]
-    form.show(START)
+    form.settings.load(START)
     enter(form.field("schedule.sampler"), "uniform_sampler")
-    assert form.experiment.schedule.sampler.m == 6
+    assert form.settings.experiment.schedule.sampler.m == 6
     enter(form.field("schedule.sampler.m"), 7)
     assert [problem.paths for problem in form.settings.verdict.problems] == [("schedule.sampler.m",)]
 

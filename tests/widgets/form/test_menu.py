@@ -125,7 +125,7 @@ def test_a_visit_finds_what_is_off_and_why_and_a_change_discards_it():
     assert f"<summary>{len(off)} cannot be chosen now; 5 also change another setting: why?" in says
     assert "Bucketing" in says and says.count("Central DP cannot calibrate") == 2   # off, by button
     form.field("privatise").control.set_state({"index": 0})   # none: all that was off is free
-    assert form.experiment.privatise is None
+    assert form.settings.experiment.privatise is None
     assert leaf.control.marks is None and "<details" not in leaf.says.value
     assert set(marks_of(form, "aggregate")) == WITH_MODELS
 
@@ -138,7 +138,7 @@ def test_what_a_recipe_knows_how_to_make_fit_can_be_chosen():
     assert marks["distributed_dp"]["note"] == "also changes Compression"
     control = form.field("privatise").control
     control.set_state({"index": [value for _, value in control.options].index("distributed_dp")})
-    assert form.experiment.privatise.name == "distributed_dp" and form.problem == ""
+    assert form.settings.experiment.privatise.name == "distributed_dp" and form.settings.problem == ""
 
 
 def test_what_fits_with_a_change_that_waits_is_free():
@@ -148,7 +148,7 @@ def test_what_fits_with_a_change_that_waits_is_free():
     form = form_of(fl.Experiment(fairness="fair_weights"))
     assert mark(form, "krum").note == "not with FairFed"
     form.host.submit("fairness", ["reweigh", "reweigh"])   # waits: the same part twice
-    assert form.problem and mark(form, "krum").off
+    assert form.settings.problem and mark(form, "krum").off
     form = form_of(fl.recipe("dp-fedavg"))
     assert mark(form, "median").off
     form.host.waiting["privatise"] = {"privatise": None}, "as if something still spoke against it"
@@ -163,7 +163,7 @@ def test_a_list_says_what_is_in_it_already_and_what_the_choice_would_do():
         "why": "local.correct contains the same correction twice; list each once."}
     leaf.control.set_state({"index": [value for _, value in leaf.control.options].index("contrastive")})
     assert leaf.says.value.startswith("Pull representations") and "Use it when the same clients" in leaf.says.value
-    assert form.experiment.local.correct == (fl.Proximal(mu=0.1),)
+    assert form.settings.experiment.local.correct == (fl.Proximal(mu=0.1),)
 
 
 @pytest.mark.parametrize("name", ["scaffold"])

@@ -25,9 +25,9 @@ ONE_ATTACKER = next(quick.experiment for quick in STARTS if quick.experiment.att
 def picked(start, *names):
     form = form_of(start)
     for name in names:
-        form.choose_method(name)
+        form.settings.choose_method(name)
     form.close()
-    return form.experiment
+    return form.settings.experiment
 
 
 def train(model, loader, client):
@@ -82,10 +82,10 @@ def test_a_defence_is_tried_in_the_setting_of_the_attack():
 
 def test_privacy_goes_with_the_entry_that_brought_it_unless_it_was_edited():
     form = form_of()
-    form.choose_method("dp-fedavg")
-    form.submit({"privatise.clip": 2.0})
-    form.choose_method("fedadam")
-    assert (form.experiment.method, form.experiment.privatise.clip) == (fl.FedAdam(), 2.0)
+    form.settings.choose_method("dp-fedavg")
+    form.settings.submit({"privatise.clip": 2.0})
+    form.settings.choose_method("fedadam")
+    assert (form.settings.experiment.method, form.settings.experiment.privatise.clip) == (fl.FedAdam(), 2.0)
     assert picked(fl.recipe("dp-fedavg"), "fedprox").privatise == fl.recipe("dp-fedavg").privatise
     form.close()
 
@@ -122,9 +122,9 @@ def test_menus_list_objects_by_name_and_lead_back_to_them(own, slot, label, othe
     assert not [field.path for field in form.fields() if field.path.endswith(("sha256", "title", "indices"))]
     assert all(len(section.summary()) < 60 for section in form.sections.values())
     menu.value = other
-    assert getattr(form.experiment, slot).name == other
+    assert getattr(form.settings.experiment, slot).name == other
     menu.label = label
-    assert form.experiment == own
+    assert form.settings.experiment == own
     form.close()
 
 

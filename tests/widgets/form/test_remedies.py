@@ -56,96 +56,97 @@ def test_first_between_whom_then_the_remedies_that_fit(form):
     assert "evener" in menu(form) and "parity_penalty" not in menu(form) and len(node.box.children) == 2
     typed(form, "fairness|between", "groups")
     assert "parity_penalty" in menu(form) and "evener" not in menu(form)
-    assert form.experiment == fl.Experiment() and line(form).startswith("Fairness: no mitigation")
+    assert form.settings.experiment == fl.Experiment() and line(form).startswith("Fairness: no mitigation")
 
 
 def test_an_aggregator_as_remedy_goes_as_it_came(form, evener):
-    form.show(fl.Experiment(aggregate="median", rounds=7))
+    form.settings.load(fl.Experiment(aggregate="median", rounds=7))
     typed(form, "fairness|between", "clients")
     typed(form, "fairness", "evener")
-    assert form.experiment == fl.Experiment(aggregate="evener", rounds=7) and "Evener" in line(form)
+    assert form.settings.experiment == fl.Experiment(aggregate="evener", rounds=7) and "Evener" in line(form)
     strength = form.field("aggregate.power")
     assert [leaf.path for leaf in form.fields() if leaf.path.startswith("aggregate.")][0] == strength.path   # on top
     strength.slider.set_state({"position": 0.5})
-    assert form.experiment.aggregate == evener(power=2.5)
+    assert form.settings.experiment.aggregate == evener(power=2.5)
     typed(form, "fairness|between", "groups")   # puts back what was there, and asks for one of the other kind
-    assert form.experiment == fl.Experiment(aggregate="median", rounds=7)
+    assert form.settings.experiment == fl.Experiment(aggregate="median", rounds=7)
     typed(form, "fairness", "parity_penalty")
-    assert form.experiment.fairness == (fl.ParityPenalty(),)
+    assert form.settings.experiment.fairness == (fl.ParityPenalty(),)
     typed(form, "fairness|between", "")
-    assert form.experiment == fl.Experiment(aggregate="median", rounds=7)
+    assert form.settings.experiment == fl.Experiment(aggregate="median", rounds=7)
 
 
 def test_who_comes_back_finds_the_remedy_as_it_was(form, evener):
-    form.show(fl.Experiment(fairness=fl.ParityPenalty(weight=8)))
+    form.settings.load(fl.Experiment(fairness=fl.ParityPenalty(weight=8)))
     typed(form, "fairness|between", "")
-    assert form.experiment == fl.Experiment()
+    assert form.settings.experiment == fl.Experiment()
     typed(form, "fairness|between", "clients")
     typed(form, "fairness", "evener")
     typed(form, "fairness|between", "groups")
-    assert form.experiment == fl.Experiment(fairness=fl.ParityPenalty(weight=8))
-    form.submit({"aggregate": "median"})
+    assert form.settings.experiment == fl.Experiment(fairness=fl.ParityPenalty(weight=8))
+    form.settings.submit({"aggregate": "median"})
     typed(form, "fairness|between", "clients")
-    assert form.experiment == fl.Experiment(aggregate="evener")
+    assert form.settings.experiment == fl.Experiment(aggregate="evener")
     typed(form, "fairness|between", "")
-    assert form.experiment == fl.Experiment(aggregate="median")
-    form.show(fl.Experiment(fairness="reweigh"))
-    form.show(fl.Experiment())   # another experiment: nothing to come back to
+    assert form.settings.experiment == fl.Experiment(aggregate="median")
+    form.settings.load(fl.Experiment(fairness="reweigh"))
+    form.settings.load(fl.Experiment())   # another experiment: nothing to come back to
     typed(form, "fairness|between", "groups")
-    assert form.experiment == fl.Experiment()
+    assert form.settings.experiment == fl.Experiment()
 
 
 def test_one_remedy_takes_the_place_of_another(form):
-    form.show(fl.Experiment(fairness="parity_penalty"))
+    form.settings.load(fl.Experiment(fairness="parity_penalty"))
     typed(form, "fairness", "steer")
-    assert form.experiment == fl.Experiment(fairness="steer")
+    assert form.settings.experiment == fl.Experiment(fairness="steer")
     typed(form, "fairness", "")
-    assert form.experiment == fl.Experiment() and form.field("fairness|between").control.value == "groups"
+    assert form.settings.experiment == fl.Experiment() and form.field("fairness|between").control.value == "groups"
 
 
 def test_several_by_hand_show_right_and_stay_whole(form, evener):
     made = fl.Experiment(fairness=[fl.Reweigh(), fl.ParityPenalty(weight=4)], aggregate=evener(power=3))
-    form.show(made)
-    assert form.experiment is made
+    form.settings.load(made)
+    assert form.settings.experiment is made
     assert [form.field(p).control.value for p in ("fairness", "fairness|1", "fairness|2")] == [
         "reweigh", "parity_penalty", "evener"]
     assert form.field("fairness.1.weight").control.value == 4.0
     typed(form, "fairness|1", "steer")
-    assert form.experiment == made.changed(fairness=[fl.Reweigh(), fl.Steer()])
+    assert form.settings.experiment == made.changed(fairness=[fl.Reweigh(), fl.Steer()])
     typed(form, "fairness", "")
-    assert form.experiment == made.changed(fairness="steer")
-    form.show(fl.Experiment())
+    assert form.settings.experiment == made.changed(fairness="steer")
+    form.settings.load(fl.Experiment())
     assert form.field("fairness|between").control.value == ""
 
 
 def test_another_is_added_beside_the_first(form):
     node = form.sections["Fairness"]
     node.build()
-    form.show(fl.Experiment(fairness="reweigh"))
+    form.settings.load(fl.Experiment(fairness="reweigh"))
     node.nodes[0].add.click()
-    assert form.experiment.fairness == (fl.Reweigh(),)
+    assert form.settings.experiment.fairness == (fl.Reweigh(),)
     typed(form, "fairness|1", "parity_penalty")
-    assert form.experiment.fairness == (fl.Reweigh(), fl.ParityPenalty())
+    assert form.settings.experiment.fairness == (fl.Reweigh(), fl.ParityPenalty())
 
 
 def test_what_does_not_fit_is_off_and_a_refused_choice_says_why(form):
-    form.show(fl.Experiment(aggregate="median"))
+    form.settings.load(fl.Experiment(aggregate="median"))
     typed(form, "fairness|between", "groups")
     leaf = form.field("fairness")
     leaf.control._handle_custom_msg("focus", [])
     marks = {v: mark for (_, v), mark in zip(leaf.control.options, leaf.control.marks, strict=True) if mark}
     assert marks["fair_weights"]["note"] == "not with Median" and "reweigh" not in marks
     typed(form, "fairness", "fair_weights")   # a page that had not heard yet
-    assert "ignores weights" in form.problem and form.experiment == fl.Experiment(aggregate="median")
+    assert "ignores weights" in form.settings.problem and form.settings.experiment == fl.Experiment(aggregate="median")
     typed(form, "fairness", "reweigh")
-    assert form.problem == "" and form.experiment.fairness == (fl.Reweigh(),)
+    assert form.settings.problem == "" and form.settings.experiment.fairness == (fl.Reweigh(),)
 
 
 def test_search_sets_a_remedy_of_any_kind(form):
     box = Search(form.settings, form.reveal, RunOptions())
     box.choose("fairness/reweigh")
     assert "<b>Reweighing</b>" in box.said
-    assert form.experiment.fairness == (fl.Reweigh(),) and form.field("fairness|between").control.value == "groups"
+    assert form.settings.experiment.fairness == (fl.Reweigh(),)
+    assert form.field("fairness|between").control.value == "groups"
 
 
 def test_remedies_of_an_experiment_and_the_same_without(evener):

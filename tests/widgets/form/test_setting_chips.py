@@ -80,9 +80,9 @@ def test_the_examples_are_known_by_name():
     ("scaffold", "dp-fedavg", "vertical"), pytest.param(BOOK, marks=pytest.mark.release)], ids=["some", "all"])
 def test_a_method_from_the_menu_has_no_chips(form, recipes):
     for name in filter(is_method, recipes):
-        form.show(PLAIN)
-        form.choose_method(name)
-        assert chips(form.experiment) == [], name
+        form.settings.load(PLAIN)
+        form.settings.choose_method(name)
+        assert chips(form.settings.experiment) == [], name
 
 
 @some_or_all
@@ -124,39 +124,39 @@ def test_every_number_and_switch_of_every_part_changes_the_screen(experiments):
 @some_or_all
 def test_fedavg_after_any_scenario_or_recipe_is_fedavg_or_waits(form, experiments):
     for e in experiments:
-        form.show(e)
-        form.choose_method("fedavg")
-        method = form.experiment.method   # the Method menu keeps the aggregator and the compression
+        form.settings.load(e)
+        form.settings.choose_method("fedavg")
+        method = form.settings.experiment.method   # the Method menu keeps the aggregator and the compression
         is_fedavg = type(method) is fl.FedAvg and dict(method.defined()).keys() <= {"aggregate", "encode"}
-        assert form.problem or is_fedavg, e.name
-        assert form.experiment.privatise == e.privatise
+        assert form.settings.problem or is_fedavg, e.name
+        assert form.settings.experiment.privatise == e.privatise
 
 
 @pytest.mark.parametrize("name", ["fedsgd", "centralised"])
 def test_the_values_that_define_a_loaded_method_go_with_it(form, name):
-    form.show(fl.recipe(name))
-    form.choose_method("fedavg")
-    e = form.experiment
+    form.settings.load(fl.recipe(name))
+    form.settings.choose_method("fedavg")
+    e = form.settings.experiment
     assert (e.local.steps, e.local.batch, e.stated_clients) == (None, PLAIN.local.batch, 10)
 
 
 @pytest.mark.parametrize("how", ["menu", "way out"])
 def test_an_aggregator_takes_its_momentum_with_it_and_leaves_later_edits(form, how):
-    form.show(start := fl.Experiment(task=fl.Digits(), partition=fl.IID()))
+    form.settings.load(start := fl.Experiment(task=fl.Digits(), partition=fl.IID()))
     choose(form.settings, "aggregate", "collaborators")
     choose(form.settings, "epochs", 2)
-    assert form.experiment.local.momentum == 0.9
+    assert form.settings.experiment.local.momentum == 0.9
     if how == "way out":
-        form.settings.resolve(form.experiment.changed(method=fl.FedAvg()))
+        form.settings.resolve(form.settings.experiment.changed(method=fl.FedAvg()))
     else:
         choose(form.settings, "aggregate", "mean")
-    assert form.experiment == start.changed(**{"local.epochs": 2})
+    assert form.settings.experiment == start.changed(**{"local.epochs": 2})
 
 
 def test_a_mitigation_takes_its_schedule_with_it(form):
     choose(form.settings, "fairness", "election")
     choose(form.settings, "fairness", "")
-    assert form.experiment == PLAIN
+    assert form.settings.experiment == PLAIN
 
 
 @some_or_all

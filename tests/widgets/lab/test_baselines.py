@@ -25,7 +25,7 @@ def lab(tmp_path):
 
 def trained(lab, e=None):
     if e is not None:
-        lab.form.show(e)
+        lab.form.settings.load(e)
     lab.start()
     return asyncio.run(lab.wait(120))
 
@@ -53,7 +53,7 @@ def test_examples_are_compared_with_their_own_baseline_not_with_each_other(tmp_p
         name = f"{run.experiment.name}-baseline"
         assert lab.board.runs()[1].made == run.experiment.changed(**{slot: None}, name=name)
         assert lab.board.reference().name == label and len(lab.board.runs()[1].rows) == 2 and lab._point.value
-    lab.form.choose_method("fedavg")
+    lab.form.settings.choose_method("fedavg")
     assert not lab._point.value
     lab.retire()
 
@@ -89,7 +89,7 @@ def test_a_request_sets_the_centralised_baseline_and_undo_takes_it_back(lab):
 
 @pytest.mark.slow
 def test_stopping_a_baseline_starts_nothing_else(lab):
-    lab.form.show(ATTACKED.changed(rounds=5000))
+    lab.form.settings.load(ATTACKED.changed(rounds=5000))
     lab._state.options.baseline = "no attack"
     lab.start()
     click(lab, "stop")
@@ -117,7 +117,7 @@ def test_a_private_run_shows_epsilon_delta_and_the_unit(lab, name, unit, shorten
     shown, curve = lab.board._status["privacy"], [row["epsilon"] for row in lab.board.table()]
     lab.pages.chosen = "Privacy"
     assert "What the selected run sent" in lab.pages.made["Privacy"].value
-    lab.form.submit({"rounds": 3})
+    lab.form.settings.submit({"rounds": 3})
     assert "would send" in lab.pages.made["Privacy"].value
     if unit:
         guarantee = fl.privacy_guarantees(run)[0]

@@ -53,7 +53,7 @@ def test_a_click_on_a_client_while_paused_branches_the_run(shown):
     assert "branch" not in buttons(lab) and "start" not in buttons(lab)
     shown.click(3, "malicious")
     step(lab, 3)
-    lab.form.submit({"aggregate": fl.Median()})
+    lab.form.settings.submit({"aggregate": fl.Median()})
     branch = press(lab, "branch")
     assert [(point.round, [*point.changes]) for point in branch.branch_points] == [(2, ["attack"]), (3, ["aggregate"])]
     now, ghost, _ = lab.board.runs()
@@ -74,7 +74,7 @@ def test_the_form_follows_the_slider_until_it_is_edited(shown):
         assert lab.experiment == expected and "branch" not in buttons(lab)
     click(lab, "step")
     assert lab.board.round == 3 and lab.run.path == branch.path
-    lab.form.submit({"local.lr": 0.5})
+    lab.form.settings.submit({"local.lr": 0.5})
     rewind(lab, 5)
     rewind(lab, 2)
     assert [(point.round, [*point.changes]) for point in press(lab, "branch").branch_points] == [(2, ["local.lr"])]
@@ -87,7 +87,7 @@ def test_the_form_follows_the_slider_until_it_is_edited(shown):
 def test_a_change_that_cannot_continue_offers_a_fresh_start(shown, changes):
     lab = shown.lab
     step(lab, 1)
-    lab.form.submit(changes)
+    lab.form.settings.submit(changes)
     click(lab, "branch")   # the second is refused only with the data
     until(lambda: "Start a new run" in shown.notice["actions"] and "branch" not in buttons(lab))
     until(lambda: len(lab.board.table()) == 1)
@@ -101,7 +101,7 @@ def test_resume_discards_edits_and_step_continues_a_stopped_run(shown):
     step(lab, 1)
     first = press(lab, "stop")
     step(lab, 2)
-    lab.form.submit({"local.lr": 0.5})
+    lab.form.settings.submit({"local.lr": 0.5})
     run = press(lab, "pause")
     assert run.path == first.path and run.status == "finished" and lab.experiment == SMALL
 
@@ -112,7 +112,7 @@ def test_resume_keeps_only_the_edits_of_a_rewound_run_however_soon_it_ends(shown
     for round in (1, 2):
         step(lab, round)
     rewind(lab, slider)
-    lab.form.submit({"local.lr": 0.5})
+    lab.form.settings.submit({"local.lr": 0.5})
     with lab.form.host.mutex:   # the lab cannot poll the run before it has ended
         click(lab, "pause")
         runner(lab).join(60)
@@ -128,8 +128,8 @@ def test_a_pause_inside_a_training_function_leaves_the_form_usable(shown):
         for _ in loader:
             time.sleep(0.002)
 
-    lab.form.show(SMALL.changed(local=train, net=torch.nn.Sequential(torch.nn.Flatten(), torch.nn.Linear(64, 10)),
-                                rounds=1000))
+    net = torch.nn.Sequential(torch.nn.Flatten(), torch.nn.Linear(64, 10))
+    lab.form.settings.load(SMALL.changed(local=train, net=net, rounds=1000))
     lab.start()
     until(lambda: lab.board.table())
     click(lab, "pause")

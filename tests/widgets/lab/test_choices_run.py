@@ -42,7 +42,7 @@ def test_an_explicit_f_stays_and_the_run_takes_place(screen):
     assert s.set(malicious=30).aggregate.f == 1 and s.start().status == "finished"
     assert s.set(malicious=20).aggregate.f == 1 and s.press("Apply the fix").aggregate.f == 2
     s.set(malicious=30)
-    s.lab.form.submit({"aggregate.f": 2})   # the default, but typed after f had followed
+    s.lab.form.settings.submit({"aggregate.f": 2})   # the default, but typed after f had followed
     assert s.set(clients=20).aggregate.f == 2
 
 
@@ -68,7 +68,7 @@ def test_cancel_returns_to_what_ran_and_other_routes_are_checked_too(screen):
     s = screen(DIGITS)
     s.set(fairness="fair_weights", epochs=3)
     assert s.notice["key"] == "fairness" and s.press("Cancel") == DIGITS
-    s.lab.form.submit({"aggregate": fl.Krum(f=5)})
+    s.lab.form.settings.submit({"aggregate": fl.Krum(f=5)})
     assert s.notice["kind"] == "conflict" and s.press(s.notice["actions"][0]).aggregate == fl.Krum(f=3)
     assert screen(DIGITS.changed(aggregate=fl.Krum(f=5))).notice["actions"][-1] != "Cancel"   # nothing ran before
 
@@ -95,7 +95,7 @@ def test_exactly_the_marked_entries_conflict(screen, key):
     s = screen(start)
     marked = set(s.marks(key))
     for value, *_ in s.lab.setup.menus[key]:
-        s.lab.form.show(start)
+        s.lab.form.settings.load(start)
         s.set(**{key: value})
         assert (s.notice["kind"] == "conflict") == (value in marked), value
 
@@ -172,7 +172,7 @@ def test_every_scenario_is_offered_when_its_entry_is_chosen(screen, monkeypatch)
     monkeypatch.setattr(demonstrating, "run_example", lambda _, example: started.append(example.title))
     for key in ("method", "fairness", "aggregate", "encode", "privatise", "attack"):
         for value in s.lab.setup.featured[key][1:]:
-            s.lab.form.show(fl.Experiment())
+            s.lab.form.settings.load(fl.Experiment())
             s.set(**{key: value})
             s.send(op="act", label=s.notice["offer"])
             assert started[-1] == ("private_sgd" if value in DP_SGD.values() else value)   # entries of one part

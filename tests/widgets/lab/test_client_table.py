@@ -28,7 +28,7 @@ class Wired:
     def __init__(self, e=DIGITS, **how):
         self.form, self.how, self.asked = form_of(e), how, []
         self.table = ClientTable(self.change)
-        self.form.observe(self.follow, "experiment")
+        self.form.settings.observe(self.follow, "experiment")
         self.follow()
 
     def change(self, changes):
@@ -36,7 +36,7 @@ class Wired:
         return change_clients(self.form.settings, changes)
 
     def follow(self, _=None):
-        self.table.show(self.form.experiment, Preview.of(self.form.experiment), **self.how)
+        self.table.show(self.form.settings.experiment, Preview.of(self.form.settings.experiment), **self.how)
 
     def send(self, op, client=None, on=None, **more):
         """What the page sends; what it is answered."""
@@ -49,7 +49,7 @@ class Wired:
 
     @property
     def e(self):
-        return self.form.experiment
+        return self.form.settings.experiment
 
 
 PART, LIES = 3, 4   # places in a row of the message
@@ -150,7 +150,7 @@ def test_fewer_clients_drop_those_that_are_gone():
     assert w.e.schedule.clients == (1, 3) and w.e.attack.malicious == (3,)
     w.form.field("partition.clients").control.set_state({"value": 1})
     assert w.e.schedule.clients is None and w.e.attack is None and w.e.partition.clients == 1
-    assert not w.form.problem
+    assert not w.form.settings.problem
 
 
 class Whoever(Schedule):

@@ -24,14 +24,14 @@ def test_it_follows_the_settings(tmp_path):
     assert shown(lab) is None
     lab.edit_method.button.click()
     assert shown(lab) == fl.source(fl.FedProx(mu=0.3))
-    lab.form.show(setting.changed(aggregate=fl.Krum(f=1)))
+    lab.form.settings.load(setting.changed(aggregate=fl.Krum(f=1)))
     assert shown(lab) == fl.source(fl.Krum(f=1)) and not refusal(lab)
-    lab.form.show(setting.changed(fairness="reweigh"))
+    lab.form.settings.load(setting.changed(fairness="reweigh"))
     assert shown(lab) == fl.source(fl.Reweigh()) and not refusal(lab)
     for changes in ({"aggregate": fl.TrimmedMean()}, {"method": fl.FedYogi()},
                     {"fairness": "fair_batch", "name": "mine"}):
         e = setting.changed(**changes)
-        lab.form.show(e)
+        lab.form.settings.load(e)
         assert shown(lab) == fl.source(fl.FedAvg()) and e.method.label in refusal(lab)
     lab.edit_method.button.click()
     assert lab.edit_method.text.value == ""

@@ -88,7 +88,7 @@ def test_a_sweep_panel_notices_an_edit_between_two_starts(cell, tmp_path):
 
 @pytest.mark.parametrize("edit", [RULE.format(2), "@fl.part\n" + RULE.format(2), "FACTOR = 2"])
 def test_start_runs_the_current_definition(cell, lab, edit):
-    lab.form.submit({"aggregate": cell("FACTOR = 1\n" + RULE.format("FACTOR"))})
+    lab.form.settings.submit({"aggregate": cell("FACTOR = 1\n" + RULE.format("FACTOR"))})
     menu, first = lab.form.field("aggregate").control, started(lab)
     cell(edit)
     second = started(lab)
@@ -109,7 +109,7 @@ def test_a_stopped_run_resumes_only_with_its_own_code(cell, lab, tmp_path):
 
 def test_another_object_of_the_same_name_does_not_replace_the_selected_one(cell, lab):
     make = cell("def mine(k):\n    def rule(updates, weights): return k * weights @ updates\n    return rule")
-    lab.form.submit({"aggregate": (selected := make(1))})
+    lab.form.settings.submit({"aggregate": (selected := make(1))})
     BASE.changed(aggregate=make(2))
     assert lab.form.settings.current().aggregate.value is selected
 
@@ -119,7 +119,7 @@ def test_another_object_of_the_same_name_does_not_replace_the_selected_one(cell,
     ("task", "class Data:\n    def __len__(self): return 40\n"
              "    def __getitem__(self, i): return torch.ones(3) * {}, i % 2\n", "fl.from_datasets(Data())")])
 def test_an_instance_of_an_edited_class_is_refused(cell, lab, slot, definition, instance):
-    lab.form.submit({slot: cell(f"{definition.format(1)}mine = {instance}")})
+    lab.form.settings.submit({slot: cell(f"{definition.format(1)}mine = {instance}")})
     cell(definition.format(1))
     lab.form.settings.current()
     cell(definition.format(2))
@@ -133,7 +133,7 @@ def test_an_error_shows_the_users_frames_with_client_and_round(lab):
         if (client.id, client.round) == (1, 2):
             raise KeyError("<oops>")
 
-    lab.form.submit({"local": train, "rounds": 2})
+    lab.form.settings.submit({"local": train, "rounds": 2})
     with pytest.raises(KeyError):
         started(lab)
     visible = lab._problem.value.partition("<details>")[0]
@@ -144,8 +144,8 @@ def test_an_error_shows_the_users_frames_with_client_and_round(lab):
 @pytest.mark.parametrize("decorator", ["", "@fl.part\n"])
 def test_a_redefined_function_keeps_the_keywords_that_it_still_has(decorator, cell, lab):
     rule = decorator + "def mine(updates, weights, {}): return scale * weights @ updates"
-    lab.form.experiment = BASE.changed(aggregate=fl.AggregationFunction.of(
-        cell(rule.format("scale=1.0, gone=1")), scale=0.5, gone=2))
+    lab.form.settings.load(BASE.changed(aggregate=fl.AggregationFunction.of(
+        cell(rule.format("scale=1.0, gone=1")), scale=0.5, gone=2)))
     new = cell(rule.format("scale=1.0, added=1"))
     part = lab.form.settings.current().aggregate
     assert part.value is new and part.keyword_values == {"scale": 0.5, "added": 1}
@@ -193,5 +193,5 @@ def test_a_run_with_other_class_weights_is_compared_and_its_code_says_so(cell, l
     assert state.code().partition("\n")[2] == shown
     lab.experiment = lab.experiment.changed(seed=1)
     assert started(lab).experiment.task == second.experiment.task
-    lab.form.experiment = first.experiment
+    lab.form.settings.load(first.experiment)
     assert started(lab).experiment.task == first.experiment.task

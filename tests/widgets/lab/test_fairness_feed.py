@@ -99,7 +99,7 @@ def test_a_lab_that_fixes_the_mitigation_explains_without_a_button(trained, how)
 @pytest.mark.slow
 def test_advice_for_other_settings_is_not_applied(trained):
     lab = trained()
-    lab.form.show(E.changed(rounds=3))
+    lab.form.settings.load(E.changed(rounds=3))
     until(lambda: lab.board._status["old"])
     lab.board._handle_custom_msg({"op": "advice", "value": "global"}, [])
     assert not offered(lab) and lab.experiment == E.changed(rounds=3)
@@ -110,9 +110,9 @@ def test_a_run_that_fails_before_it_starts_clears_the_last_runs_panels(trained):
     lab = trained(E.changed(fairness="reweigh"))
     assert lab.remedy_view.told is lab.run
     for e, display in ((fl.Experiment(), "none"), (E, None)):   # other data hide it
-        lab.form.show(e)
+        lab.form.settings.load(e)
         until(lambda display=display: lab.remedy_view.layout.display == display)
-    lab.form.show(E.changed(partition=fl.IID(clients=100_000)))
+    lab.form.settings.load(E.changed(partition=fl.IID(clients=100_000)))
     lab.start()
     until(lambda: not lab.busy)
     until(lambda: lab.remedy_view.told is None and not said(lab)[0])

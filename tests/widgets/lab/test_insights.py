@@ -37,10 +37,10 @@ def test_the_table_shows_the_values_while_the_settings_are_theirs(lab):
     assert shown == [f"+{100 * values[0]:.1f}", f"−{-100 * values[1]:.1f}", "–", f"+{100 * values[3]:.1f}"]
     lab.table._asked(None, {"op": "sort", "by": "shapley", "down": True}, [])
     assert [row[0] for row in lab.table.table["rows"]][2:] == [1, 2]
-    lab.form.show(SMALL.changed(aggregate=fl.FLTrust(trusted=0)))
+    lab.form.settings.load(SMALL.changed(aggregate=fl.FLTrust(trusted=0)))
     assert lab.table.table["values"] == {} and "settings have changed" in lab.contributions.status.value
     assert 'role="alert"' in press(lab.contributions) and "cannot be trained" in lab.contributions.status.value
-    lab.form.show(SMALL)
+    lab.form.settings.load(SMALL)
     assert set(lab.table.table["values"]) == {"leave_one_out", "shapley"}
 
 

@@ -60,14 +60,14 @@ def test_the_partition_is_drawn_before_any_training_and_follows_the_form(lab):
     lab.settings()
     lab.pages.chosen = "Clients"
     assert "4 clients hold" in lab.table.table["holds"] and len(lab.table.table["rows"]) == 4
-    lab.form.show(lab.experiment.changed(**{"partition.clients": 6}))
+    lab.form.settings.load(lab.experiment.changed(**{"partition.clients": 6}))
     assert "6 clients hold" in lab.table.table["holds"] and len(lab.table.table["rows"]) == 6
     until(lambda: "</b>: at full speed 3 rounds" in lab.drawer.forecast.value)
 
 
 @pytest.mark.slow
 def test_what_goes_wrong_is_said_and_raised_by_wait(lab):
-    lab.form.show(lab.experiment.changed(**{"local.lr": 1, "local.weight_decay": 10, "local.steps": 200}))
+    lab.form.settings.load(lab.experiment.changed(**{"local.lr": 1, "local.weight_decay": 10, "local.steps": 200}))
     click(lab, "start")
     with pytest.raises(RuntimeError, match="local.lr"):
         asyncio.run(lab.wait(60))
@@ -81,13 +81,13 @@ def test_what_was_said_of_another_experiment_is_taken_back(lab):
     until(lambda: "</b>: at full speed 3 rounds" in lab.drawer.forecast.value)
     lab.code.button.click()
     lab._state.report("of the run before")
-    lab.form.show(lab.experiment.changed(rounds=5))
+    lab.form.settings.load(lab.experiment.changed(rounds=5))
     assert "rounds=5" in lab.code.text.value and "rounds=3" not in lab.code.text.value
     assert "3 rounds" not in lab.drawer.forecast.value and lab._problem.value == ""
-    lab.form.show(lab.experiment.changed(rounds=3))   # there and back, before the forecast has settled
+    lab.form.settings.load(lab.experiment.changed(rounds=3))   # there and back, before the forecast has settled
     until(lambda: "</b>: at full speed 3 rounds" in lab.drawer.forecast.value)
     lab.code.button.click()
-    lab.form.show(lab.experiment.changed(rounds=5))
+    lab.form.settings.load(lab.experiment.changed(rounds=5))
     assert lab.code.text.value == ""
 
 
@@ -109,12 +109,12 @@ def test_nothing_starts_while_a_field_shows_something_else(lab):
 def test_a_partition_that_cannot_be_is_said_in_place_of_the_picture(lab, partition, why):
     lab.settings()
     lab.pages.chosen = "Clients"
-    lab.form.show(lab.experiment.changed(partition=partition))
+    lab.form.settings.load(lab.experiment.changed(partition=partition))
     assert why in lab.table.table["said"] and lab.table.table["rows"] == []
     lab.setup.handle({"op": "load"})
     assert why in lab.setup.state["notice"]["reason"]
     assert "the settings are invalid" in lab.drawer.forecast.value
-    lab.form.show(QUICK)
+    lab.form.settings.load(QUICK)
     assert lab.table.table["said"] == lab._problem.value == "" and len(lab.table.table["rows"]) == 4
 
 
@@ -122,7 +122,7 @@ def test_a_partition_that_cannot_be_is_said_in_place_of_the_picture(lab, partiti
 def test_a_run_that_never_began_clears_the_board(lab):
     lab.start()
     asyncio.run(lab.wait(60))
-    lab.form.show(lab.experiment.changed(partition=fl.Natural(), name="in vain"))
+    lab.form.settings.load(lab.experiment.changed(partition=fl.Natural(), name="in vain"))
     lab.start()
     with pytest.raises(fl.BadInput, match="needs data that define their clients"):
         asyncio.run(lab.wait(60))
@@ -137,9 +137,9 @@ def test_figures_say_when_they_are_out_of_date(lab):
     asyncio.run(lab.wait(60))
     until(lambda: lab.board._status["state"] == "done" and len(lab.board._status["headlines"]) == 2)
     assert lab.board._status["old"] == ""
-    lab.form.show(lab.experiment.changed(rounds=2))
+    lab.form.settings.load(lab.experiment.changed(rounds=2))
     until(lambda: lab.board._status["old"] == "Settings changed: press Start.")
-    lab.form.show(QUICK)
+    lab.form.settings.load(QUICK)
     until(lambda: lab.board._status["old"] == "")
 
 
@@ -149,7 +149,7 @@ def test_a_recorded_run_is_opened_with_its_settings(lab):
     first = asyncio.run(lab.wait(60))
     lab.pages.chosen = "Runs"
     assert [row["state"] for row in lab.recorded.table["rows"]] == ["done"]
-    lab.form.show(lab.experiment.changed(rounds=2, name="other"))
+    lab.form.settings.load(lab.experiment.changed(rounds=2, name="other"))
     lab.start()
     asyncio.run(lab.wait(60))
     until(lambda: len(lab.recorded.table["rows"]) == 2)
@@ -172,12 +172,12 @@ def test_a_lesson_shows_what_it_needs(tmp_path):
 
 @pytest.mark.slow
 def test_models_are_drawn_where_rows_are_points(lab):
-    lab.form.show(fl.Experiment(task=fl.Points(rows=100), partition=fl.ByFeature(clients=3), rounds=2))
+    lab.form.settings.load(fl.Experiment(task=fl.Points(rows=100), partition=fl.ByFeature(clients=3), rounds=2))
     lab.start()
     asyncio.run(lab.wait(60))
     until(lambda: lab.border.plane.answers.get("round") == 2)
     assert lab.border in lab.screen.children and "fl-side" in lab.border._dom_classes
-    lab.form.show(QUICK)
+    lab.form.settings.load(QUICK)
     lab.start()
     asyncio.run(lab.wait(60))
     until(lambda: "fl-has-side" not in lab.screen._dom_classes and lab.border.layout.display == "none")
@@ -225,7 +225,7 @@ def test_the_code_of_the_form_makes_the_same_experiment(lab):
 
 @pytest.mark.slow
 def test_what_a_run_warns_of_is_said_once(lab):
-    lab.form.show(light_recipe("dp-fedavg").changed(**{"task": fl.Digits(), "partition": fl.IID(clients=5),
+    lab.form.settings.load(light_recipe("dp-fedavg").changed(**{"task": fl.Digits(), "partition": fl.IID(clients=5),
                                                       "rounds": 3, "privatise.delta": 0.5,
                                                       "privatise.noise_multiplier": 1.0}))
     lab.start()
@@ -291,9 +291,9 @@ def test_no_widget_is_left_behind_when_the_cell_runs_again(tmp_path):
     lab.settings()
     lab.form.fields()
     for method in ("dp-fedavg", "fairfed", "scaffold", "fedavg"):
-        lab.form.choose_method(method)
+        lab.form.settings.choose_method(method)
     lab.form.field("rounds").control.value = 0
-    lab.form.show(QUICK)
+    lab.form.settings.load(QUICK)
     for title in lab.pages.makers:
         lab.pages.chosen = title
     lab.bar.speed.value = 0.0

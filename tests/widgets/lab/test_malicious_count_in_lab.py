@@ -12,7 +12,7 @@ COUNTED = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), attack=f
 def test_lab_shows_the_count(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     lab = fl.Lab(COUNTED)
-    assert lab.form.experiment == COUNTED
+    assert lab.form.settings.experiment == COUNTED
     lab.close()
     assert controls(COUNTED, 10)["malicious"].value == 30
     assert [chip.text for chip in chips(COUNTED)][0].endswith(", 3 malicious clients")

@@ -63,7 +63,7 @@ def test_a_featured_choice_is_one_change_in_its_menus_words(screen, key):
     s = screen()
     labels = {value: label for value, label, _ in s.lab.setup.menus[key]}
     for value in s.lab.setup.featured[key]:
-        s.lab.form.show(USUAL)
+        s.lab.form.settings.load(USUAL)
         e = s.set(**{key: value})
         if dict(e) != dict(USUAL) and s.notice["kind"] != "conflict":
             first, *more = worded_choices(USUAL, e)

@@ -27,7 +27,7 @@ def tabs(lab):
 
 def train(lab, e):
     lab.bar.speed.value = 0.0
-    lab.form.show(e)
+    lab.form.settings.load(e)
     lab.start()
     return asyncio.run(lab.wait(120))
 

@@ -24,7 +24,7 @@ def started(monkeypatch):
 
 
 def offer_for(s, name):
-    s.lab.form.show(fl.Experiment())
+    s.lab.form.settings.load(fl.Experiment())
     s.lab.wish_line.submit(name)
     s.lab.setup.draw()
     return s.notice["offer"]

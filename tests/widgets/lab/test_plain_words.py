@@ -45,7 +45,7 @@ def test_no_conflict_is_worded_as_code(screen, key, value, menus):
     s, conflicts = screen(DIGITS), 0
     for other in menus:
         for entry in s.lab.setup.featured[other]:
-            s.lab.form.show(DIGITS)
+            s.lab.form.settings.load(DIGITS)
             s.set(**{key: value, other: entry})
             conflicts += s.notice["kind"] == "conflict"
             assert not CODE.search(f"{s.notice['text']} {s.notice.get('reason', '')}"), s.notice
@@ -59,7 +59,8 @@ def test_reset_restores_the_initial_settings_and_can_be_undone(screen):
     edited = s.set(aggregate="krum", privatise="central_dp")
     assert s.notice["kind"] == "conflict" and s.lab.setup.state["edited"]
     s.send(op="restore")
-    assert s.lab.experiment == DIGITS.changed(rounds=1) and not (s.lab.form.problem or s.lab.setup.state["edited"])
+    assert s.lab.experiment == DIGITS.changed(rounds=1)
+    assert not (s.lab.form.settings.problem or s.lab.setup.state["edited"])
     assert s.press("Undo") == edited
 
 
@@ -93,5 +94,5 @@ def test_vertical_learning_gets_batches_that_suit_the_data_and_gives_them_back(s
     assert [s.set(**choice).local.batch for choice in (
         {"method": "vertical"}, {"task": "digits"}, {"task": "adult"}, {"method": "fedavg"})] == [1024, 64, 1024, 32]
     assert s.press("Undo").local.batch == 1024 and s.set(task="digits").local.batch == 64
-    s.lab.form.submit({"local.batch": 16})
+    s.lab.form.settings.submit({"local.batch": 16})
     assert s.set(task="adult").local.batch == 16

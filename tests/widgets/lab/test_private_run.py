@@ -28,7 +28,8 @@ def words(widget):
 
 @pytest.mark.slow
 def test_epsilon_is_set_in_the_form(lab):
-    assert lab.form.problem == "" and lab.form.experiment.evaluate.readings[1] == fl.Decomposition(epsilon=0.5)
+    assert lab.form.settings.problem == ""
+    assert lab.form.settings.experiment.evaluate.readings[1] == fl.Decomposition(epsilon=0.5)
 
 
 @pytest.mark.slow

@@ -26,7 +26,7 @@ def test_a_conflict_replaces_nothing_until_it_is_resolved(screen, order):
     first = s.set(**{order[0]: values[order[0]]})
     assert s.marks(order[1])[values[order[1]]].startswith("conflicts with ")
     assert s.set(**{order[1]: values[order[1]]}) == first and s.notice["kind"] == "conflict"
-    assert s.press("Cancel") == first and not s.lab.form.problem and s.shows(order[1]) != values[order[1]]
+    assert s.press("Cancel") == first and not s.lab.form.settings.problem and s.shows(order[1]) != values[order[1]]
 
 
 @pytest.mark.slow
@@ -65,7 +65,7 @@ def test_more_clients_are_offered_after_a_conflict(screen):
 def test_changing_the_other_choice_resolves_a_conflict(screen):
     s = screen(DIGITS)
     assert s.set(aggregate="krum", privatise="central_dp", epsilon=5).privatise is None
-    assert s.set(aggregate="mean").privatise.epsilon == 5 and not s.lab.form.problem
+    assert s.set(aggregate="mean").privatise.epsilon == 5 and not s.lab.form.settings.problem
 
 
 @pytest.mark.release
@@ -76,8 +76,9 @@ def test_every_method_of_the_menu_runs_or_has_a_way_out_that_does(screen):
         choose(form := Settings(fl.Experiment()), "method", name)
         if conflict := (conflicts := Conflicts(form)).find():
             form.resolve(conflict.ways_out[0][1])
-        assert form.experiment.name == name and not conflicts.blocks_start, name
-        assert all(control.text for control in controls(form.experiment, 4).values() if control.kind == "menu"), name
+        assert form.settings.experiment.name == name and not conflicts.blocks_start, name
+        shown = controls(form.settings.experiment, 4).values()
+        assert all(control.text for control in shown if control.kind == "menu"), name
 
 
 @pytest.mark.slow
@@ -238,7 +239,7 @@ def test_any_two_choices_leave_the_screen_true(screen):
     s, draw = screen(DIGITS), random.Random(1)
     entries = [(key, value) for key in PART_MENUS for value, *_ in s.lab.setup.menus[key]]
     for (a, x), (b, y) in draw.sample([*itertools.permutations(entries, 2)], 60):
-        s.lab.form.show(DIGITS)
+        s.lab.form.settings.load(DIGITS)
         shown = controls(s.set(**{a: x}), 10)
         if not shown[b].path:   # it is disabled, as Compression is under a secure sum
             continue

@@ -39,7 +39,7 @@ def test_a_value_that_was_set_before_stays(screen, lr):
 def test_a_value_that_was_set_afterwards_stays(screen):
     s = screen(DIGITS)
     s.set(task="points")
-    s.lab.form.submit({"local.lr": 0.2})
+    s.lab.form.settings.submit({"local.lr": 0.2})
     assert s.set(task="digits").local.lr == 0.2
 
 

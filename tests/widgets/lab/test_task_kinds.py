@@ -60,7 +60,7 @@ def lab(tmp_path):
 
 
 def run_in(lab, e):
-    lab.form.show(e)
+    lab.form.settings.load(e)
     lab.start()
     return asyncio.run(lab.wait(120))
 

@@ -90,14 +90,14 @@ def test_an_invalid_value_stays_and_nothing_starts(screen, key, typed):
     s.send(op="vary", key="participation")
     assert s.shows(key) == typed and s.notice["kind"] == "error"
     assert not s.lab._state.history.runs and not s.lab._state.history.variations
-    assert s.press("Cancel") == e == s.lab.form.settings.current() and not s.lab.form.problem
+    assert s.press("Cancel") == e == s.lab.form.settings.current() and not s.lab.form.settings.problem
 
 
 def test_an_invalid_value_leaves_when_its_setting_changes(screen):
     s = screen(SMALL.changed(partition=fl.Dirichlet()))
     s.set(parameter=-1, clients=0)
     s.set(clients=10, partition="iid")
-    assert not s.lab.form.problem and s.shows("clients") == 10
+    assert not s.lab.form.settings.problem and s.shows("clients") == 10
 
 
 def test_a_live_lab_waits_for_a_valid_value(screen):

@@ -151,10 +151,10 @@ def test_no_run_is_lost_to_later_ones_or_to_a_restart(screen, tmp_path, monkeypa
     s = screen(DIGITS)
     first = s.start()
     for seed in range(1, MAX_RUNS + 1):
-        s.lab.form.show(DIGITS.changed(seed=seed))
+        s.lab.form.settings.load(DIGITS.changed(seed=seed))
         s.start()
     assert first.path not in [run.path for run in s.lab.board.runs()]
-    s.lab.form.show(DIGITS.changed(aggregate="median"))
+    s.lab.form.settings.load(DIGITS.changed(aggregate="median"))
     last = s.start()
     assert s.lab.board.reference().path == first.path
     assert len({run.style for run in s.lab.board.runs()}) == MAX_RUNS

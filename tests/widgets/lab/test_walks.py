@@ -52,7 +52,7 @@ def test_a_walk_ends_in_a_run(screen, seed):
         walked.append(step(s, draw))
         resolve(s, draw, walked)
     print(walked)
-    assert not s.lab.form.problem and s.lab.experiment.problems() == [], walked
+    assert not s.lab.form.settings.problem and s.lab.experiment.problems() == [], walked
     if s.lab.experiment.rounds > 3:   # a method may bring hundreds
         s.set(rounds=1)
         resolve(s, draw, walked)

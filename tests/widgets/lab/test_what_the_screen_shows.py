@@ -93,7 +93,7 @@ def test_what_a_name_leaves_out_is_stated_for_every_other_run(screen):
     s = screen(DIGITS)
     s.start()
     for changes in ({"aggregate": "median", "local.lr": 0.37}, {"aggregate": fl.Krum(f=1)}):
-        s.lab.form.submit(changes)
+        s.lab.form.settings.submit(changes)
         s.start()
     others = s.lab.board.recording()[0][0]["others"]
     assert {run["place"]: "0.37" in run["relation"]["text"] for run in others} == {2: False, 1: True}
@@ -143,7 +143,7 @@ def test_a_baseline_has_one_chip_and_is_shared(screen):
 def test_the_oldest_run_gives_way_and_other_data_are_not_drawn(screen):
     s = screen(DIGITS.changed(rounds=1))
     for seed in range(MAX_RUNS + 1):
-        s.lab.form.submit({"seed": seed})
+        s.lab.form.settings.submit({"seed": seed})
         s.start()
     assert [run.made.seed for run in s.lab.board.runs()] == [*range(MAX_RUNS, 0, -1)]
     s.set(task="points"), s.start()

@@ -252,7 +252,7 @@ def test_a_run_in_the_lab_is_shown_and_the_next_one_without_views_hides_it(tmp_p
         assert [t for t, _ in lab.inside.views["trust"]] == [1, 2, 3] == [t for t, _ in run.views["trust"]]
         assert lab.inside.layout.display is None and "After round 3" in lab.inside.pictures.value
         assert still([("run", run)])["text/html"].count("<img class=\"fv\"") == 4
-        lab.form.show(e.changed(aggregate=fl.Mean()))
+        lab.form.settings.load(e.changed(aggregate=fl.Mean()))
         lab.start()
         assert asyncio.run(lab.wait(60)).views == {}
         deadline = time.monotonic() + 20
