@@ -9,7 +9,7 @@ from torch.utils.data import TensorDataset
 import fedlab_widgets as fl
 from fedlab_widgets.core.random.rng import seeded
 from fedlab_widgets.engine.build_world import pick_device
-from fedlab_widgets.widgets.lab.devices import DevicePicker
+from fedlab_widgets.widgets.state.run_options import RunOptions, device_options, short_options
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 X = np.random.default_rng(0).normal(size=(60, 3))   # float64, as users' arrays are
@@ -71,9 +71,8 @@ def test_dropout_is_seeded_and_the_callers_generator_is_restored(gpu):
         assert torch.equal(torch.mps.get_rng_state(), before)
 
 
-@pytest.mark.parametrize("memory", [True, False])
-def test_the_lab_offers_it_and_auto_stays_on_the_cpu(gpu, memory):
+@pytest.mark.parametrize("options", [device_options, short_options])
+def test_the_lab_offers_it_and_auto_stays_on_the_cpu(gpu, options):
     with gpu(kind="mps"):
-        picker = DevicePicker("mps", memory=memory)
-        assert [device for _, device in picker.options] == ["auto", "cpu", "mps:0", "cluster"]
-        assert picker.device == "mps:0" and "CPU" in picker.options[0][0] and pick_device("auto").type == "cpu"
+        assert [device for _, device in options()] == ["auto", "cpu", "mps:0", "cluster"]
+        assert RunOptions("mps").device == "mps:0" and "CPU" in options()[0][0] and pick_device("auto").type == "cpu"

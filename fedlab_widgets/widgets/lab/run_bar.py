@@ -9,9 +9,8 @@ from ...core.language import translate
 from ..kit.explain import explained
 from ..kit.glossary import Word
 from ..state.lab_state import LabState
-from ..state.run_options import FIRST_RUN_ONLY, WATCH_SECONDS
+from ..state.run_options import CLUSTER, FIRST_RUN_ONLY, WATCH_SECONDS, device_options
 from .cluster_field import ClusterField
-from .devices import DevicePicker
 
 SPEEDS = (
     ("watch the first run", FIRST_RUN_ONLY),
@@ -44,7 +43,8 @@ class RunBar(w.VBox):
             layout={"width": "max-content"},
         )
         self.speed = w.Dropdown(options=SPEEDS, description="Speed", **look)
-        self.devices = DevicePicker(style=look["style"])
+        shrinks = w.Layout(width="auto", min_width="0", max_width="100%")
+        self.devices = w.Dropdown(options=device_options(), description="Device", layout=shrinks, style=look["style"])
         self.cluster = ClusterField(style=look["style"])
         self.workers = w.Dropdown(options=_powers_of_two(7), description="Workers", **look)
         self.chunk = w.Dropdown(options=_powers_of_two(11), description="Chunk", **look)
@@ -71,11 +71,11 @@ class RunBar(w.VBox):
 
     def _follow(self, _: object = None) -> None:
         """Where a run is computed can be changed between runs only."""
-        is_locked = self._state.is_training
+        is_locked, is_cluster = self._state.is_training, self.devices.value == CLUSTER
         self.clear.disabled = self.devices.disabled = self.chunk.disabled = is_locked
-        self.workers.disabled = is_locked or self.devices.clustered  # a cluster has its own
+        self.workers.disabled = is_locked or is_cluster  # a cluster has its own
         self.cluster.lock(is_locked)
-        self.cluster.show(self.devices.clustered)
+        self.cluster.show(is_cluster)
 
 
 def _powers_of_two(count: int) -> list[tuple[str, int]]:

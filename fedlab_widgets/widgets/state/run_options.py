@@ -71,6 +71,15 @@ class RunOptions(traitlets.HasTraits):
         return None if is_simulated else self._executor
 
 
+def device_options() -> list[tuple[str, str]]:
+    """The label and the `device` of every place to train. Reading the free memory opens a context on each GPU."""
+    gpus, apple = hardware.gpus(), hardware.apple_gpus()
+    cpu = "CPU" if apple else "CPU: no GPU found"
+    auto = f"auto ({gpus[0].device if gpus else cpu})"
+    devices = [(hardware.words(each), each.device) for each in (hardware.cpu(), *gpus, *apple)]
+    return [(auto, "auto"), *devices, ("a Ray cluster", CLUSTER)]
+
+
 def short_options() -> list[tuple[str, str]]:
     """The same places with short labels, found without using a GPU."""
     count = torch.cuda.device_count() if torch.cuda.is_available() else 0

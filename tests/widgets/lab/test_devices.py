@@ -15,7 +15,6 @@ from fedlab_widgets.core.events import Evaluated, RoundEnded, Started
 from fedlab_widgets.engine.execution import hardware, ray_connection
 from fedlab_widgets.engine.execution.ray_connection import Node
 from fedlab_widgets.widgets.lab import cluster_field
-from fedlab_widgets.widgets.lab.devices import DevicePicker
 from fedlab_widgets.widgets.lab.lab import Lab
 from fedlab_widgets.widgets.lab.run_bar import RunBar
 from fedlab_widgets.widgets.state.lab_state import LabState
@@ -39,6 +38,10 @@ def two_cards(monkeypatch):
     return free
 
 
+def bar_of(device=None):
+    return RunBar(LabState(Settings(fl.Experiment()), RunOptions(device)))
+
+
 def labels(picker):
     return [text for text, _ in picker.options]
 
@@ -48,7 +51,7 @@ def test_the_processor_says_its_free_memory(monkeypatch):
     memory = psutil.virtual_memory()
     monkeypatch.setattr(psutil, "virtual_memory", lambda: memory._replace(available=17 * 10**9, total=34 * 10**9))
     monkeypatch.setattr(hardware.machine, "processors", lambda: 2)
-    assert labels(DevicePicker()) == ["auto (CPU: no GPU found)", "CPU, 2 cores, 17 GB of 34 GB free", MANY]
+    assert labels(bar_of().devices) == ["auto (CPU: no GPU found)", "CPU, 2 cores, 17 GB of 34 GB free", MANY]
 
 
 def test_what_is_free_here_is_more_than_nothing_and_at_most_all():
@@ -57,37 +60,24 @@ def test_what_is_free_here_is_more_than_nothing_and_at_most_all():
 
 
 def test_every_card_is_an_option(two_cards):
-    picker = DevicePicker()
-    assert picker.device == "auto" and labels(picker)[0] == "auto (cuda:0)"
+    bar = bar_of()
+    picker = bar.devices
+    assert picker.value == "auto" and labels(picker)[0] == "auto (cuda:0)"
     assert labels(picker)[2:] == ["cuda:0, Card A, 30 GB of 40 GB free", "cuda:1, Card B, 2 GB of 40 GB free", MANY]
     picker.set_state({"index": 3})   # what the page sends
-    assert picker.device == "cuda:1"
-
-
-def test_refresh_keeps_the_choice(two_cards):
-    picker = DevicePicker("cuda:1")
-    two_cards[1] = 39 * 10**9
-    picker.refresh()
-    assert picker.device == "cuda:1" and picker.label == "cuda:1, Card B, 39 GB of 40 GB free"
-
-
-def test_a_device_that_has_gone_gives_way_to_auto(two_cards, monkeypatch):
-    picker = DevicePicker("cuda:1")
-    monkeypatch.setattr(torch.cuda, "device_count", lambda: 1)
-    picker.refresh()
-    assert picker.device == "auto" and len(picker.options) == 4
+    assert bar._state.options.device == "cuda:1"
 
 
 def test_a_device_that_is_not_there_is_refused(two_cards):
     with pytest.raises(fl.BadInput, match="cuda:5"):
-        DevicePicker("cuda:5")
-    assert DevicePicker("cuda").device == "cuda:0"
+        bar_of("cuda:5")
+    assert bar_of("cuda").devices.value == "cuda:0"
 
 
 def test_what_is_chosen_is_what_a_run_takes(tmp_path):
-    picker = DevicePicker("cpu")
+    picker = bar_of("cpu").devices
     run = fl.run(fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), rounds=1), out=tmp_path / "run",
-                 device=picker.device)
+                 device=picker.value)
     assert run.status == "finished"
 
 
@@ -118,7 +108,7 @@ def cluster(ray_home):
 
 @pytest.fixture
 def bar():
-    made = RunBar(LabState(Settings(fl.Experiment()), RunOptions()))
+    made = bar_of()
     yield made
     made.devices.value = "auto"   # nobody watches any more
 
