@@ -10,7 +10,7 @@ from fedlab_widgets.runs.report.run_metrics import final_values
 from fedlab_widgets.runs.store.run_list import find
 from fedlab_widgets.studies.compare import Comparison
 from fedlab_widgets.studies.sweep_methods import changed
-from fedlab_widgets.widgets.runs.comparison import comparison
+from fedlab_widgets.widgets.runs.comparison import Ticked
 from fedlab_widgets.widgets.runs.runs_table import RunsTable
 
 pytestmark = pytest.mark.slow
@@ -49,7 +49,7 @@ def test_signed_gaps_agree_with_fairlearn(runs):
 def test_a_gap_that_reverses_changes_its_sign(runs):
     first, second = (100 * runs[name].history.parity_gap.iloc[-1] for name in "ba")
     folder = runs["a"].path.parent
-    assert f"<td>+{first:.1f}</td><td>−{second:.1f} (−{first + second:.1f})</td>" in comparison(find(folder))
+    assert f"<td>+{first:.1f}</td><td>−{second:.1f} (−{first + second:.1f})</td>" in Ticked(find(folder)).html()
     assert [row["gap"] for row in RunsTable(folder).table["rows"]][1:] == [f"−{second:.1f}", f"+{first:.1f}"]
 
 
@@ -65,7 +65,7 @@ def test_epsilon_comes_with_its_delta_and_unit(runs):
     note = figure.figure.layout.annotations[-1].text.replace("<br>", " ")
     assert "per client, δ = 1e-05 (central DP). No finite ε: b; a." in note
     folder = runs["a"].path.parent
-    assert f"<td>no DP</td><td>ε = {spent.iloc[-1]:.3g}, δ = 1e-05 per client" in comparison(find(folder))
+    assert f"<td>no DP</td><td>ε = {spent.iloc[-1]:.3g}, δ = 1e-05 per client" in Ticked(find(folder)).html()
     assert [row["epsilon"] for row in RunsTable(folder).table["rows"]] == [f"{spent.iloc[-1]:.3g}", "–", "–"]
 
 

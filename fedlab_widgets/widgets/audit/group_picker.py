@@ -71,16 +71,13 @@ class Groups(w.VBox):
         """
         held = self._held()
         cut = {column: _ranges(box.value, column) for column, box in zip(held, self.ranges, strict=False)
-               if self._to_cut(column)}
+               if many_numbers(self.frame[column])}
         return (held if len(held) > 1 else held[0]), cut or None
 
     def _held(self) -> list:
         """The columns that are chosen, up to the first menu that says none."""
         held = [chosen(column) for column in self.columns]
         return held[:held.index(None)] if None in held else held
-
-    def _to_cut(self, name) -> bool:
-        return many_numbers(self.frame[name])
 
     def _follow(self, _=None) -> None:
         """Show the next menu, and the ranges of the columns that need them."""
@@ -89,7 +86,7 @@ class Groups(w.VBox):
         held = self._held()
         for i, (column, box) in enumerate(zip(self._columns, self._ranges, strict=True)):
             column.layout.display = None if i <= len(held) else "none"
-            cut = i < len(held) and self._to_cut(held[i])
+            cut = i < len(held) and many_numbers(self.frame[held[i]])
             box.layout.display = None if cut else "none"
             if cut:
                 self.ranges[i].description = f"Bins of {held[i]}"

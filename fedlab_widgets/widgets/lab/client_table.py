@@ -145,7 +145,10 @@ class ClientTable(anywidget.AnyWidget):
             elif op == "ifca":
                 changes, said = self.explorer.ifca(roles.MAX_IDS)
             elif press and type(client) is int and 0 <= client < self._shown.clients:
-                changes, said = press(client, bool(message.get("on")))
+                try:
+                    changes, said = press(client, bool(message.get("on")))
+                except BadInput as error:
+                    said = str(error)
             elif op == "everyone" and not roles.no_choice(self._shown.e):
                 changes = {"excluded": ()}
             elif op == "nobody":
@@ -161,17 +164,11 @@ class ClientTable(anywidget.AnyWidget):
             self._tell()
 
     def _press_part(self, client: int, on: bool) -> tuple[dict[str, Any], str]:
-        try:
-            return roles.with_inclusion(self._shown.e, self._shown.clients, client, on), ""
-        except BadInput as error:
-            return {}, str(error)
+        return roles.with_inclusion(self._shown.e, self._shown.clients, client, on), ""
 
     def _press_liar(self, client: int, on: bool) -> tuple[dict[str, Any], str]:
         now = self._shown.e.attack
-        try:
-            changes = roles.with_malice(self._shown.e, self._shown.clients, client, on)
-        except BadInput as error:
-            return {}, str(error)
+        changes = roles.with_malice(self._shown.e, self._shown.clients, client, on)
         if not changes["attackers"]:
             return changes, ""
         if now is None:

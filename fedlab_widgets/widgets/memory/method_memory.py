@@ -109,8 +109,7 @@ class Inside(w.VBox):
         """Draw the views up to the round chosen. True if a message went out."""
         with self._lock:
             before = self.layout.display, self.pictures.value
-            if self.layout.display != (shown := None if self.views else "none"):
-                self.layout.display = shown
+            self.layout.display = None if self.views else "none"
             if self.section.selected_index is not None:
                 text = page(self.views, self.round, self.numbers.value, self._rounds)
                 if self.views and not text:

@@ -109,11 +109,6 @@ def status(run: Listed) -> str:
     return translate(STATUS.get(run.state, run.state))
 
 
-def comparison(runs: Sequence[Listed]) -> str:
-    """`Ticked.html` with its defaults."""
-    return Ticked(runs).html()
-
-
 def _part(title: str, columns: int) -> Row:
     return Row([Cell(title, scope="colgroup", colspan=columns + 1)], class_="flr-part")
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from html import escape
 from io import BytesIO
-from itertools import count
 from pathlib import Path
 from typing import Any, cast
 from zipfile import ZIP_DEFLATED, ZipFile
@@ -13,6 +12,7 @@ from zipfile import ZIP_DEFLATED, ZipFile
 import ipywidgets as w
 
 from ...core.errors import BadInput
+from ...core.user_files import free_path
 from ...parts.task.arrays import Arrays
 from ...parts.task.declaring import has_table
 from ...runs.export.undeclared import Undeclared
@@ -54,9 +54,8 @@ class ModelExport(w.VBox):
         """Export under a name that is free. Raises BadInput as `Run.save_model` does."""
         if (run := self.run) is None:
             raise BadInput("there is no run yet; press Start first")
-        paths = (run.path / ("model" if i == 1 else f"model-{i}") for i in count(1))
         try:
-            folder = run.save_model(next(path for path in paths if not path.exists() and not path.is_symlink()))
+            folder = run.save_model(free_path(run.path / "model"))
         except Undeclared as refusal:
             task = cast(Arrays, run.experiment.task)   # only a table has a proposal
             if not (refusal.proposal and has_table(task)):

@@ -248,8 +248,7 @@ class SweepPanel(w.VBox):
     def _draw(self) -> None:
         runner, phase = self.runner, self.runner.phase
         running = now[0][0] if (now := runner.now) and not runner.tuning else None
-        if self.bar.value != (bar := self._progress(phase)):
-            self.bar.value = bar
+        self.bar.value = self._progress(phase)
         rows = list(runner.rows.values())
         ranked = phase not in AT_WORK   # a verdict after every seed would find differences by chance
         if (grid := self.grid, len(rows), running, ranked, self.metric.value, self.kind.value) != self._shown:

@@ -20,7 +20,7 @@ from fedlab_widgets.runs.store.run_list import find
 from fedlab_widgets.widgets.data.own_data import YourFile
 from fedlab_widgets.widgets.lab.board import COLUMNS
 from fedlab_widgets.widgets.lab.saved_picture import still
-from fedlab_widgets.widgets.runs.comparison import comparison
+from fedlab_widgets.widgets.runs.comparison import Ticked
 from fedlab_widgets.widgets.runs.take_home import figures_of
 from tests.small_recipes import light_recipe
 
@@ -75,7 +75,7 @@ def test_every_view_shows_the_primary_metric(lab, tmp_path, case):
     tables.table(run, console)
     tables.run_list(find(tmp_path), tmp_path, console)
     saved = re.sub('base64,([^"]+)', lambda image: b64decode(image[1]).decode(), still([("run", run)])["text/html"])
-    pages = [run._repr_html_(), saved, comparison(find(tmp_path) * 2)]
+    pages = [run._repr_html_(), saved, Ticked(find(tmp_path) * 2).html()]
     texts = [*pages, run.methods_text(), console.file.getvalue(), str(lab.recorded.table),
              str([summary(run.experiment, run.events) for summary in (convergence_summary, disparity_summary)])]
     for text in texts:

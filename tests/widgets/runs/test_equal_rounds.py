@@ -6,7 +6,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.runs.store.run_list import find
-from fedlab_widgets.widgets.runs.comparison import comparison
+from fedlab_widgets.widgets.runs.comparison import Ticked
 
 
 @pytest.mark.slow
@@ -16,7 +16,7 @@ def test_a_change_is_of_the_last_common_evaluation(rounds, every, common, tmp_pa
     first = fl.run(e.changed(rounds=rounds[0]), tmp_path / "a", progress=False)
     second = fl.run(e.changed(rounds=rounds[1], aggregate="median", **{"evaluate.every": every}), tmp_path / "b",
                     progress=False)
-    table = comparison([*find(second.path), *find(first.path)]).partition("<table>")[2].replace("−", "-")
+    table = Ticked([*find(second.path), *find(first.path)]).html().partition("<table>")[2].replace("−", "-")
     change, rest = re.search(r"\(([+-]?\d+\.\d+)(.*?)\)", table).groups()
     expected = 100 * (second.rows[common - 1]["accuracy"] - first.rows[common - 1]["accuracy"])
     assert float(change) == pytest.approx(expected, abs=0.06)
