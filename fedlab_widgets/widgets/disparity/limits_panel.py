@@ -118,6 +118,7 @@ class LimitsPanel(w.VBox):
         self.front: Frontier | None = None
         self._lock, self._thread, self._asked, self._drawn = threading.Lock(), None, None, None
         self._grids: dict[str, Frontier] = {}
+        self._paths: dict[str, pd.DataFrame | None] = {}
         self._still = self._loop = None   # where the picture stands beneath the panel, and who may draw it anew
         limits(people, 0, 0, of)     # what is wrong with the tables is said at once
         self._tops = self._ends()
@@ -183,13 +184,15 @@ class LimitsPanel(w.VBox):
     def _answer(self, most_global: float, most_local: float, whose: str) -> None:
         how = self._how(whose)
         self.best = limits(self.people, most_global, most_local, **how)
-        self.view.value = page(self.best, None if self.path is None else self._stands(how), whose)
+        if whose not in self._paths:
+            self._paths[whose] = self._reached(how)
+        rows = self._paths[whose]
+        self.view.value = page(self.best, None if rows is None else rows.iloc[-1], whose)
         if whose not in self._grids:
             self._grids[whose] = self._grid(how)
         self.front = self._grids[whose]
         if self._drawn != whose:
-            self._rows = self._reached(how)
-            drawn = go.FigureWidget(figure(self.front, self._rows, (most_global, most_local)))
+            drawn = go.FigureWidget(figure(self.front, rows, (most_global, most_local)))
             drawn.update_layout(width=WIDE, paper_bgcolor="rgba(0,0,0,0)", plot_bgcolor="rgba(0,0,0,0)")
             drawn.data[0].on_click(self._clicked)
             self.map.children, self._drawn = (drawn,), whose
@@ -204,7 +207,7 @@ class LimitsPanel(w.VBox):
         """Return the panel as static HTML that needs no kernel. Empty until the map is drawn."""
         if self._drawn is None:
             return ""
-        chart = frontier_chart(self.front, self._rows, (self.best.most_global, self.best.most_local))
+        chart = frontier_chart(self.front, self._paths[self._drawn], (self.best.most_global, self.best.most_local))
         title = "Best accuracy within limits on global and local disparity" + (
             "" if self.predicted is None else f": {self._drawn}")
         return (f"{STILL}<figure class=fl-limits-still style=\"margin:8px "
@@ -246,12 +249,6 @@ class LimitsPanel(w.VBox):
 
         self.status.say("Drawing the map …")
         return frontier(self.people, *axes, **how, on_row=told)
-
-    def _stands(self, how: dict) -> pd.Series:
-        """The last round of the path, with the best accuracy at its disparities."""
-        last = self.path.dropna().iloc[-1].copy()
-        last["best"] = limits(self.people, last.global_disparity, last.local_disparity, **how).accuracy
-        return last
 
     def _reached(self, how: dict) -> pd.DataFrame | None:
         """The path, with the best accuracy at the disparities of its first and its last round."""
