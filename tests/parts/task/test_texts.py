@@ -379,11 +379,9 @@ def test_the_form_needs_the_models_name_once(models, folder):
 
     form = Settings(fl.Experiment())
     for path, value in (("task", "text_files"), ("task.path", str(folder)), ("task.tokenizer", models["llama"])):
-        assert form.settings.submit({path: value}) == ""
-    assert form.settings.experiment.net.of.path == models["llama"]
-    assert form.settings.experiment.partition == fl.Natural()
-    assert form.settings.submit({"net.of.path": models["gpt2"]}) == ""
-    assert form.settings.experiment.task.tokenizer == models["gpt2"]
+        assert form.submit({path: value}) == ""
+    assert form.experiment.net.of.path == models["llama"] and form.experiment.partition == fl.Natural()
+    assert form.submit({"net.of.path": models["gpt2"]}) == "" and form.experiment.task.tokenizer == models["gpt2"]
 
 
 def test_the_column_client_gives_the_clients_in_code_and_in_the_form(models, tmp_path):
@@ -397,11 +395,10 @@ def test_the_column_client_gives_the_clients_in_code_and_in_the_form(models, tmp
     assert "2 clients" in " ".join(toy.plan_of(e.changed(partition=fl.IID(clients=3))).notes)
     form = Settings(fl.Experiment())
     for name, value in (("task", "text_files"), ("task.path", str(path))):
-        assert form.settings.submit({name: value}) == ""
-    assert form.settings.experiment.partition == fl.Natural()
+        assert form.submit({name: value}) == ""
+    assert form.experiment.partition == fl.Natural()
     (tmp_path / "b.txt").write_text(TRAIN[0])
-    assert form.settings.submit({"task.path": str(tmp_path / "b.txt")}) == ""
-    assert form.settings.experiment.partition != fl.Natural()
+    assert form.submit({"task.path": str(tmp_path / "b.txt")}) == "" and form.experiment.partition != fl.Natural()
 
 
 def test_runs_of_version_0_5_keep_their_samples(models, tmp_path):
