@@ -50,10 +50,10 @@ def table(run: Run, console: Console) -> None:
         console.print(Text(f"It is a branch: {changes}."), soft_wrap=True)
     if automatic := headline.automatic_values(e):
         console.print(Text(automatic), soft_wrap=True)
-    if run.reason:
-        console.print(run.reason, style="bold", soft_wrap=True)
     if why := headline.early_stop(run):
         console.print(Text(f"Ended early: {why}."), soft_wrap=True)
+    elif run.reason:
+        console.print(run.reason, style="bold", soft_wrap=True)
     read = headline.evaluated(run)
     if len(read):
         console.print(_grid(run, read))

@@ -240,11 +240,6 @@ def translations(name: str, texts: str | Path | None = None) -> list[Question]:
     return found
 
 
-def names(lesson: Path) -> list[str]:
-    """The questions of a lesson, in their order."""
-    return [*_read(lesson, _changed(lesson))]
-
-
 def together(words: Iterable[str]) -> str:
     """
     >>> together(["a", "b", "c"])

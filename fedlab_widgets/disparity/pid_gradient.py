@@ -106,19 +106,6 @@ def steer(tables, unique=0.0, redundant=0.0, masked=0.0):
     return np.where(tables.sum(2, keepdims=True) > 0, sent, 0).astype(np.float32)
 
 
-def price(predictions):
-    """Bytes (up, down) that `steer` costs a client each time: its soft table, and its table of slopes, in float32.
-
-    >>> price(2)
-    (16, 16)
-
-    Raises ValueError for fewer than 1 prediction.
-    """
-    if predictions < 1:
-        raise ValueError(f"predictions is {predictions}; it must be at least 1")
-    return 4 * 2 * predictions, 4 * 2 * predictions
-
-
 def _told(p, prior):
     """log2 P(z | rest) / P(z) for p [B, 2, ...] and the table `prior` of P(z), [B, 2, ...]; 0 where rest is empty."""
     share, prior = (np.divide(q, q.sum(1, keepdims=True), out=np.zeros_like(q), where=q.sum(1, keepdims=True) > 0)

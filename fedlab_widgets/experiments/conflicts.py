@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from ..core.language import translate, translate_label
-from ..core.spec.part import Part, parts_in
+from ..core.spec.part import Part
 from ..core.spec.problem import Problem
 from ..parts.aggregate.mean import BOUNDED_MEAN
 from ..parts.partition.dirichlet import Dirichlet
@@ -15,7 +15,7 @@ from ..parts.privatise.gaussian import CentralDP
 from ..parts.privatise.local_noise import LocalDP
 from ..parts.task.benchmarks.medical import HeartDisease
 from ..parts.task.benchmarks.shipped import Digits
-from .editing import METHOD, METHOD_SLOTS, Changes, edited, replace
+from .editing import METHOD, METHOD_SLOTS, Changes, edited, lost_classes, replace
 from .experiment import Experiment, Unchecked
 from .incompatibilities import misfits
 from .labels import part_label
@@ -237,12 +237,9 @@ def _anchors(wanted: Experiment, slot: str) -> Iterator[Experiment]:
         yield BOOK[wanted.name].experiment
     yield from (USUAL, IMAGES)
     chosen = USUAL.model_copy(update={slot: getattr(wanted, slot)}) if slot else USUAL
-    if special := _classes(chosen) - _classes(USUAL):
-        yield from [entry.experiment for entry in BOOK.values() if special <= _classes(entry.experiment)][:MOST]
-
-
-def _classes(e: Experiment) -> set[type]:
-    return {*map(type, parts_in(e))}
+    if special := lost_classes(chosen, USUAL):
+        recipes = (entry.experiment for entry in BOOK.values())
+        yield from [e for e in recipes if special.isdisjoint(lost_classes(chosen, e))][:MOST]
 
 
 def _label(kept: list[_Choice], gone: list[_Choice]) -> str:

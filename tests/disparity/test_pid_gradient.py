@@ -8,7 +8,7 @@ import pytest
 import torch
 
 from fedlab_widgets.disparity import pid_gradient
-from fedlab_widgets.disparity.pid_gradient import gradients, price, steer
+from fedlab_widgets.disparity.pid_gradient import gradients, steer
 from fedlab_widgets.disparity.pid_solver import atoms_binary
 
 PARTS = ("global_disparity", "local_disparity", "unique", "redundant", "masked")
@@ -254,11 +254,6 @@ def test_knobs_add_up_and_nobody_is_steered_who_is_not_there():
     assert not steer(counts).any() and not steer(counts, unique=1, redundant=1, masked=1)[3, 1].any()
 
 
-def test_the_price_is_what_the_tables_weigh():
-    tables = np.full((7, 2, 5), 3.0, np.float32)
-    assert price(5) == (tables[0].nbytes, steer(tables, unique=1)[0].nbytes) == (40, 40)
-
-
 @pytest.mark.parametrize(("tables", "knobs", "words"), [
     (np.ones((3, 3, 2)), {}, r"\[3, 3, 2\].*2 groups"),
     (np.ones((3, 2)), {}, r"\[3, 2\]"),
@@ -278,8 +273,6 @@ def test_bad_distributions_are_refused_in_words():
         gradients(np.full((1, 3, 2, 2), 1 / 12))
     with pytest.raises(ValueError, match="sum to 1"):
         gradients(np.ones((1, 2, 2, 2)))
-    with pytest.raises(ValueError, match="predictions is 0"):
-        price(0)
 
 
 def test_the_examples_in_the_docstrings():

@@ -17,7 +17,7 @@ from ..labels import method_label
 from ..paths import has_path, value_at
 from ..supplied import is_supplied
 from .algorithm import Algorithm, as_method
-from .choices import without_choices
+from .choices import keys_of, without_choices
 from .swap import METHOD, separate
 
 if TYPE_CHECKING:
@@ -152,13 +152,9 @@ def has_recipe(e: Experiment, name: str) -> bool:
     """Whether an experiment has a recipe's method, with whatever arguments, and the values that define the recipe."""
     method, recipe = as_method(without_choices(e).method), _method(name)
     setting = separate(e)[1]
-    is_edited = name in (e.name, method.recipe) and _classes(method) == _classes(recipe)
+    is_edited = name in (e.name, method.recipe) and keys_of(method.parts) == keys_of(recipe.parts)
     return (method == recipe or is_edited) and all(has_path(setting, path) and value_at(setting, path) == value
                                                    for path, value in defining(name).items())
-
-
-def _classes(method: Algorithm) -> list[type]:
-    return [type(part) for part in parts_in(Algorithm(**method.parts))]
 
 
 def without_recipe(e: Experiment, name: str) -> dict[str, Any]:

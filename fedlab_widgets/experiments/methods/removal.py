@@ -12,7 +12,7 @@ from ..editing import METHOD, Changes, edited, lost_classes
 from ..experiment import Experiment, part_key
 from ..paths import has_path, value_at
 from .algorithm import as_method
-from .choices import chosen_parts, own_parts, without_choices
+from .choices import chosen_parts, keys_of, own_parts, without_choices
 from .identity import USUAL
 from .swap import has_default_name, name_for, separate
 
@@ -85,6 +85,4 @@ def _has(e: Experiment, path: str, value: Any) -> bool:
 
 def _method_classes(e: Experiment) -> set[str]:
     parts, setting = separate(e)
-    outermost = [part for value in parts.values() for part in (value if isinstance(value, tuple) else [value])]
-    shared = {type(part) for part in parts_in(setting)}
-    return {part_key(part) for part in outermost if type(part) not in shared}
+    return keys_of(parts) - {*map(part_key, parts_in(setting))}

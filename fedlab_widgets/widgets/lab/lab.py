@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from html import escape
 from pathlib import Path
-from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import ipywidgets as w
@@ -24,7 +23,7 @@ from ..form.search import Search
 from ..kit.closing import Descendants, close_all
 from ..kit.ipywidgets_7 import show as show_widget
 from ..kit.style import Names
-from ..state import actions, offers
+from ..state import actions
 from ..state.clock import Clock
 from ..state.lab_state import LabState
 from ..state.run_options import RunOptions
@@ -276,22 +275,6 @@ class Lab(w.VBox):
         state = self._state
         with state.changing():
             return sweeps_of(state.selected_curves or next(reversed(state.history.variations), None))
-
-    @property
-    def repeats(self) -> SimpleNamespace:
-        """*Repeat with more seeds*: `toggle()` chooses it or stops its training, and `busy` tells which."""
-        from ..state.curves import actions as curves
-
-        state = self._state
-        busy = bool(state.selected_curves and state.selected_curves.is_busy)
-
-        def toggle() -> None:
-            if busy:
-                curves.close(state)
-            elif pair := offers.repeatable(state):
-                curves.repeat(state, pair)
-
-        return SimpleNamespace(busy=busy, toggle=toggle, close=lambda: curves.close(state))
 
     def open_run(self, run: Run) -> None:
         """Show a saved run and load its settings. Raises BadInput while another run is in progress."""

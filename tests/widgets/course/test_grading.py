@@ -3,6 +3,7 @@
 import json
 import random
 import sys
+import tomllib
 
 import numpy as np
 import pytest
@@ -10,10 +11,10 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core.language import speaking
 from fedlab_widgets.course.grading import collect
-from fedlab_widgets.course.questions import TEXTS, find, names
+from fedlab_widgets.course.questions import TEXTS, find
 
 pytestmark = pytest.mark.slow
-QUESTIONS = [name for lesson in sorted(TEXTS.glob("*.toml")) for name in names(lesson)]
+QUESTIONS = [name for lesson in sorted(TEXTS.glob("*.toml")) for name in tomllib.loads(lesson.read_text("utf-8"))]
 
 
 def point(*cell, texts=None):

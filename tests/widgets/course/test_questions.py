@@ -2,6 +2,7 @@
 
 import ast
 import json
+import tomllib
 from collections import Counter
 from pathlib import Path
 
@@ -10,7 +11,7 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.course.questions import TEXTS, find, names
+from fedlab_widgets.course.questions import TEXTS, find
 
 from .test_exercises_1_to_8 import PRELUDE
 
@@ -33,7 +34,8 @@ def defined_in(notebook):
 
 
 def test_no_name_is_given_twice():
-    twice = [name for name, n in Counter(name for lesson in LESSONS for name in names(lesson)).items() if n > 1]
+    names = [name for lesson in LESSONS for name in tomllib.loads(lesson.read_text("utf-8"))]
+    twice = [name for name, n in Counter(names).items() if n > 1]
     assert not twice, f"each question has a name of its own in all lessons: {twice}"
 
 
@@ -48,7 +50,7 @@ def test_every_text_of_the_package_is_whole(lesson, language, tmp_path, monkeypa
     monkeypatch.setenv("FEDLAB_ROUNDS", "1")   # shortens lessons, but must not shorten a check
     monkeypatch.setenv("FEDLAB_LANGUAGE", language)
     space = defined_in(NOTEBOOKS / f"{lesson.stem}.ipynb")
-    for name in names(lesson):
+    for name in tomllib.loads(lesson.read_text("utf-8")):
         question = find(name)
         assert question.hints and question.explain and question.question, f"{name} lacks a hint or an explanation"
         if not question.check:
