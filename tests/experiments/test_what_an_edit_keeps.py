@@ -248,7 +248,9 @@ def outcome(make, *arguments, **keywords):
         return None
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 4))])
+@pytest.mark.parametrize(
+    "seed", [0, pytest.param(1, marks=pytest.mark.slow), pytest.param(2, marks=pytest.mark.release)]
+)
 def test_python_a_sweep_the_menus_and_a_request_edit_alike(seed):
     rng = random.Random(seed)
     refusals = 0

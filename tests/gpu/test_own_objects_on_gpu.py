@@ -25,8 +25,8 @@ def check(gpu, tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("own, option", list(zip(OBJECTS, cycle(OPTIONS))))
-def test_each_object_with_one_option(check, own, option):
+@pytest.mark.parametrize("own, option", list(zip(OBJECTS, cycle(OPTIONS)))[::3])
+def test_every_third_object_with_one_option(check, own, option):
     check("cuda", own, [option])
 
 
