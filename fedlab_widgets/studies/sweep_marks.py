@@ -42,12 +42,7 @@ def marks_of(e: Experiment, changes: Mapping[str, Any], cell: Experiment, tuned:
     if not as_method(cell.method)._federates:
         omitted = [shared.pop(slot) for slot in [*shared] if slot not in parts]
         marks += [Mark(f"runs without {label_of(part)}") for part in omitted]
-    own |= dict.fromkeys(_noun(slot) for slot, part in shared.items()
-                         if parts.get(slot) != part and not isinstance(part, tuple)
-                         and not any(within(path, slot) for path in (*changes, *tuned) if path != slot))
-    own |= dict.fromkeys(_noun(slot) for slot in METHOD_SLOTS   # an axis that asks for FedAvg's part
-                         if slot in changes and slot not in shared and getattr(setting, slot) and slot in parts
-                         and type(parts[slot]) is not type(getattr(setting, slot)))
+    own |= dict.fromkeys(map(_noun, _replaced_choices(shared, parts, setting, changes, tuned)))
     if fedavg.attack and not cell.active_attack:
         marks.append(Mark("runs without the attack"))
     if cell.local.has_own_steps and not cell.local.needs_columns:
@@ -69,6 +64,18 @@ def marks_of(e: Experiment, changes: Mapping[str, Any], cell: Experiment, tuned:
             own[f"{field_label(change.owner, change.field, inline=True)} ({_shown(change.after)})"] = None
     marks += _public_samples(setting, cell)
     return [*marks, Mark(f"has its own {listed([*own])}")] if own else marks
+
+
+def _replaced_choices(shared: Mapping[str, Any], parts: Mapping[str, Any], setting: Experiment,
+                      changes: Collection[str], tuned: Collection[str]) -> Iterator[str]:
+    """The slots in which a row's `parts` replace those `shared` with FedAvg's row, or a default on an axis."""
+    for slot, part in shared.items():
+        is_varied = any(within(path, slot) for path in (*changes, *tuned) if path != slot)
+        if parts.get(slot) != part and not isinstance(part, tuple) and not is_varied:
+            yield slot
+    for slot in (slot for slot in METHOD_SLOTS if slot in changes and slot in parts and slot not in shared):
+        if getattr(setting, slot) and type(parts[slot]) is not type(getattr(setting, slot)):
+            yield slot
 
 
 def _public_samples(setting: Experiment, cell: Experiment) -> Iterator[Mark]:

@@ -258,9 +258,9 @@ def test_equal_experiments_behave_alike(stride):
 
 
 @on_walks
-def test_the_name_decides_only_what_leaves_with_the_method(stride):
+def test_the_name_decides_nothing(stride):
     for e, changes, new in steps(stride)[::7]:
-        for name in ("mine", "krum", "ditto") if "method" not in changes else ():
+        for name in ("mine", "krum", "ditto"):
             renamed = attempt(e.changed(name=name).changed, changes)
             assert renamed.changed(name=new.name) == new, (e, name, changes)
 

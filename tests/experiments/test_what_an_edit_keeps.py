@@ -8,6 +8,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.experiments.wishes.wish import interpret
 from fedlab_widgets.studies import sweep_methods
 from fedlab_widgets.studies.sweep_rows import Rows
+from fedlab_widgets.widgets.state.settings.conflicts import Conflicts
 from fedlab_widgets.widgets.state.settings.first_screen import choose
 from fedlab_widgets.widgets.state.settings.settings import Settings
 
@@ -130,6 +131,20 @@ def test_the_parts_of_the_former_method_leave(method):
     assert beside.changed(method=method).changed(method=fl.FedProx()) == beside.changed(method=fl.FedProx())
 
 
+def test_the_name_of_a_recipe_does_not_turn_a_choice_into_its_method():
+    recipe = PLAIN.changed(method="krum")
+    chosen = PLAIN.changed(aggregate=recipe.aggregate, name="krum")
+    assert dict(chosen) == dict(recipe)
+    assert chosen != recipe
+    for e, aggregate in ((chosen, recipe.aggregate), (recipe, fl.Mean())):
+        exec(e.to_python(), scope := {})
+        for twin in (e, fl.Experiment.from_json(e.to_json()), scope["experiment"]):
+            assert twin == e
+            assert twin.changed(method=fl.FedProx()).aggregate == aggregate
+    assert "_from_method" not in recipe.to_json()  # as in the specs that earlier releases stored
+    assert PLAIN.changed(local=train, name="mine").changed(local=fl.SGD()) == PLAIN.changed(name="mine")
+
+
 def test_a_recipe_keeps_its_edited_arguments_in_its_own_row():
     recipe = fl.recipe("krum").changed(aggregate__f=1, encode=fl.Float16())
     baseline, own, other = rows(recipe, method=["fedavg", "krum", "multi-krum"])
@@ -188,6 +203,46 @@ def test_a_baseline_refuses_what_is_added_later_and_ignores_it_on_an_axis(baseli
     for changes in ({"privatise": fl.LocalDP()}, {"server.lr": 0.5}, {"aggregate": fl.Median()}):
         assert e.problems(**changes)
     assert rows(PLAIN, method=[fl.FedAvg(), baseline], **{"server.lr": [0.5]})[1] == e
+
+
+@pytest.mark.parametrize("changes", BESIDE_BASELINES, ids=" ".join)
+def test_no_federated_method_lacks_what_a_baseline_has_omitted(changes):
+    setting = PLAIN.changed(**changes)
+    e = setting.changed(method=fl.Centralised()).changed(seed=1).changed(method=fl.LocalOnly())
+    omitted = {slot: getattr(setting, slot) for slot in changes if dict(e).get(slot) != dict(setting).get(slot)}
+    omitted.pop("local", None)  # each client adds all of its noise, so the guarantee stays
+    assert {problem.paths[-1] for problem in e.problems(method=fl.FedAvg())} == omitted.keys()
+    assert outcome(rows, e, method=[fl.FedAvg()]) is None
+    assert outcome(by_menu, e, "method", "fedavg") is None
+    back = e.changed(method=fl.FedAvg(), **omitted)
+    assert {slot: getattr(back, slot) for slot in omitted} == omitted
+    assert back.changed(method=fl.FedAvg()) == back
+
+
+def test_a_request_and_the_lab_know_what_a_baseline_has_omitted():
+    e = by_request(PLAIN.changed(privatise=fl.LocalDP()), "use local-only")
+    assert outcome(by_request, e, "use fedavg") is None
+    settings = Settings(e)
+    choose(settings, "method", "fedavg")
+    ((_, without),) = Conflicts(settings).find().ways_out
+    assert without == PLAIN
+
+
+def test_privacy_that_is_typed_beside_a_baseline_is_refused():
+    typed = {"method": fl.Centralised(), "privatise": fl.LocalDP()}
+    assert outcome(fl.Experiment, **typed) is None
+    assert outcome(PLAIN.changed, **typed) is None
+    assert [e.is_private for e in rows(PLAIN, method=[fl.FedAvg(), fl.LocalOnly()], privatise=[fl.LocalDP()])] == [1, 0]
+
+
+def test_a_codec_replaces_secure_aggregation_only_on_an_axis_that_varies_it():
+    secure = PLAIN.changed(encode=fl.SecureAggregation())
+    assert outcome(secure.changed, encode=fl.TopK()) is None
+    assert outcome(secure.changed, encode=fl.TopK(), method=fl.FedProx()) is None
+    assert outcome(by_request, secure, "use top-k") is None or interpret("use top-k", secure, model="").choices
+    assert outcome(rows, secure, encode=[fl.TopK(), fl.Float16()]) is None
+    assert [e.encode.sums for e in rows(secure, encode=[fl.TopK(), fl.SecureAggregation()])] == [False, True]
+    assert secure.changed(encode=None).changed(encode=fl.TopK()) == PLAIN.changed(encode=fl.TopK())
 
 
 def test_only_pooled_training_keeps_a_mitigation_that_sends_statistics():

@@ -13,7 +13,6 @@ from ..experiment import Experiment, part_key
 from ..paths import has_path, value_at
 from .algorithm import as_method
 from .choices import chosen_parts, keys_of, own_parts, without_choices
-from .identity import USUAL
 from .swap import has_default_name, name_for, separate
 
 
@@ -70,7 +69,7 @@ def name_after(e: Experiment, new: Experiment) -> str:
         is_gone = False
     if not is_gone:
         return e.name
-    method = as_method(without_choices(new.model_copy(update={"name": USUAL.name})).method)
+    method = as_method(without_choices(new).method)
     name = name_for(method)
     return name if name in BOOK or "local" in method.parts else method.recipe
 

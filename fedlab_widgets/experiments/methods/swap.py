@@ -71,7 +71,7 @@ def swap(e: Experiment, changes: Mapping[str, Any]) -> Swap:
         e: The experiment.
         changes: As `Experiment.changed` takes them. A method's parts among them are added to the new method.
     """
-    from .choices import chosen_parts, keys_of, omitted_by_baseline, own_parts, remembering  # they import this module
+    from .choices import chosen_parts, keys_of, own_parts, remembering, with_omissions  # they import this module
 
     chosen = chosen_parts(e) if METHOD in changes or own_parts(e) else {}   # alone, a codec may be FedPAQ
     method = _method_in(changes, e)
@@ -79,16 +79,11 @@ def swap(e: Experiment, changes: Mapping[str, Any]) -> Swap:
     before = separate(e)[1]
     setting = replace(before, chosen | dict(keeping_privacy(before, whole)), Unchecked)
     refuse_lost_privacy(before, whole, setting)
-    # A default that is asked for, as in `aggregate=fl.Mean()`, counts like any other part.
-    asked = {slot: part for slot in METHOD_SLOTS if whole.get(slot) not in OFF
-             and (part := getattr(setting, slot)) and part == getattr(before, slot) == DEFAULTS[slot]}
-    dotted = {path: value for path, value in changes.items() if "." in path
-              and (METHOD in changes or not path.startswith(f"{METHOD}."))}
+    asked = _defaults_asked_for(before, whole, setting)
+    dotted = _dotted(changes)
     first = {path: value for path, value in dotted.items()
              if path.partition(".")[0] not in (METHOD, *METHOD_SLOTS) and has_path(setting, path)}
-    setting = replace(setting, first, Unchecked)
-    if not method._federates:
-        setting = replace(setting, omitted_by_baseline(setting, method.parts["distribute"].pools), Unchecked)
+    setting, omitted = with_omissions(e, replace(setting, first, Unchecked), method, whole)
     new, lost = _put_on(setting, method, asked)
     # A method's own optimiser takes "local.lr" too. Corrections have been added to the method's.
     rest = {path: value for path, value in dotted.items()
@@ -96,7 +91,19 @@ def swap(e: Experiment, changes: Mapping[str, Any]) -> Swap:
     if "name" not in changes and has_default_name(e) and separate(new)[0] != separate(e)[0]:
         new = new.model_copy(update={"name": name_for(named(method.parts))})   # without the parts beside it
     new = remembering(new, keys_of(method.parts) - keys_of(chosen))
-    return Swap(new, [problem for problem in lost if problem.paths[-1] not in rest], rest)
+    return Swap(new, [problem for problem in (*omitted, *lost) if problem.paths[-1] not in rest], rest)
+
+
+def _dotted(changes: Mapping[str, Any]) -> dict[str, Any]:
+    """The changes with a dotted path, except for those that `_method_in` applies to the present method."""
+    return {path: value for path, value in changes.items()
+            if "." in path and (METHOD in changes or not path.startswith(f"{METHOD}."))}
+
+
+def _defaults_asked_for(before: Experiment, changes: Mapping[str, Any], after: Experiment) -> dict[str, Any]:
+    """A default that is asked for, as in `aggregate=fl.Mean()`, counts like any other part."""
+    return {slot: part for slot in METHOD_SLOTS if changes.get(slot) not in OFF
+            and (part := getattr(after, slot)) and part == getattr(before, slot) == DEFAULTS[slot]}
 
 
 def _check_hooks(e: Experiment, method: Algorithm) -> None:

@@ -18,7 +18,7 @@ from ...core.spec.problem import problems_of
 from ...parts.aggregate.mean import BOUNDED_MEAN
 from ...parts.local.private_sgd import PrivateSGD
 from ...parts.privatise.gaussian import CentralDP
-from ..changes import draft, put
+from ..changes import NOTES, draft, put
 from ..conflicts import Resolution, resolutions
 from ..editing import METHOD_SLOTS, SHARED_SLOTS, edit, renamed, replace
 from ..experiment import Evaluation, Experiment, Unchecked
@@ -48,12 +48,20 @@ class Incompatible(BadInput):
         self.ways = ways
 
 
+def _with_defaults(cls: type[Part]) -> dict[str, Any]:
+    new = {"part": cls.name, **{name: draft(info.get_default(call_default_factory=True))
+                                for name, info in cls.model_fields.items() if not info.is_required()}}
+    automatic = {name for name in auto_fields(cls) - {"of"} if new[name] is not None}
+    return new | {AUTO_NAMES: automatic} if automatic else new
+
+
 class Settings:
     """`fields` as nested dictionaries; `reasons` by path; `why` is the reason for what is written next."""
 
     def __init__(self, start: Experiment, text: str = "", suit_privacy: bool = False):
         self.suit_privacy = suit_privacy         # whether the number of clients decides what "private" means
         self.start, self.text, self.fields, self.why = start, text, draft(start), ""
+        self.remembered: dict[str, Any] = {}     # the notes of the latest edit, such as the method's parts
         self.reasons: dict[str, str] = {}
         self.asked: dict[str, Any] = {}          # what the wish itself set, without what a recipe brought
         self.named: list[tuple[int, str]] = []   # where in the wish a part is named, and its path
@@ -132,18 +140,11 @@ class Settings:
         """Put a part in its place, and return its path. One that is there keeps its fields."""
         path = slot_path(cls.slot)
         self.chosen.append(cls)
-        owner, _, last = path.rpartition(".")
-        if owner and last not in self.get(owner) and owner not in self.asked:   # a ring needs gossip
-            homes = (draft(getattr(book.experiment, owner)) for book in BOOK.values())
-            self.bring(owner, next(home for home in homes if last in home))
-            self.chosen.append(catalogue(owner)[self.get(owner)["part"]])
+        self._make_room(path)
         base = self._base_path() if path == "net" and cls.name not in adapter_names() else ""
         path = base or path   # a model goes inside the adapter
         old = self.get(path)
-        new = {"part": cls.name, **{name: draft(info.get_default(call_default_factory=True))
-                                    for name, info in cls.model_fields.items() if not info.is_required()}}
-        if automatic := {name for name in auto_fields(cls) - {"of"} if new[name] is not None}:
-            new[AUTO_NAMES] = automatic
+        new = _with_defaults(cls)
         if base and "of" in new:   # "warm start" pretrains the present model
             new["of"] = old
         if isinstance(old, list):
@@ -163,8 +164,21 @@ class Settings:
             return path
         if cls is PrivateSGD and (private := with_dp_sgd(separate(self._now())[1].local)):
             new = draft(private)
+        self._replace(path, new)
+        return path
+
+    def _make_room(self, path: str) -> None:
+        """Bring the part that has this path, as a ring needs gossip."""
+        owner, _, last = path.rpartition(".")
+        if owner and last not in self.get(owner) and owner not in self.asked:
+            homes = (draft(getattr(book.experiment, owner)) for book in BOOK.values())
+            self.bring(owner, next(home for home in homes if last in home))
+            self.chosen.append(catalogue(owner)[self.get(owner)["part"]])
+
+    def _replace(self, path: str, new: dict[str, Any]) -> None:
+        """Set a part, with what it takes over from the former one."""
         kept = {name: self.get(self.inner(path, name)) for name in KEPT.get(path, ())
-                if name not in (old or {}).get(AUTO_NAMES, ())}
+                if name not in (self.get(path) or {}).get(AUTO_NAMES, ())}
         before = self._now() if path in SHARED_SLOTS else None
         self.set(path, new)
         for name, value in kept.items():
@@ -175,7 +189,6 @@ class Settings:
             self._take(edit(before, {path: self.get(path)}, Unchecked))
             if before.local.protected_unit and path == "local" and self._now() == before:
                 self.notes.append("An optimiser keeps DP-SGD. To remove it, write “no privacy”.")
-        return path
 
     def _base_path(self) -> str:
         """The path of the model inside an adapter; "" without one."""
@@ -211,7 +224,7 @@ class Settings:
         return self._experiment({}, Unchecked)
 
     def _experiment(self, more: dict[str, Any], cls: type[Experiment] = Experiment) -> Experiment:
-        return renamed(self.start, replace(self.start, self._changes() | more, cls))
+        return renamed(self.start, replace(self.start, self._changes() | self.remembered | more, cls))
 
     def _changes(self) -> dict[str, Any]:
         """The slots that the request has written. The others stay automatic if they are."""
@@ -225,6 +238,7 @@ class Settings:
             if draft(value) != self.fields[slot]:
                 self.bring(slot, draft(value))
         self.fields[AUTO_NAMES] = auto_names(new)
+        self.remembered = {note: vars(new).get(note, ()) for note in NOTES}
 
     def places(self) -> Iterator[tuple[str, FieldInfo]]:
         """The path of every field there is now, those of local training before those of other slots."""

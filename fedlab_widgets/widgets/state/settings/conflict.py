@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from ....core.language import numerals, translate, translate_label
 from ....core.spec.problem import Problem
+from ....experiments.changes import OMITTED
 from ....experiments.conflicts import resolutions
 from ....experiments.experiment import Experiment
 from ....experiments.labels import path_label
@@ -86,6 +87,8 @@ def loss_of(now: Experiment, key: str, lost: Problem, new: Experiment) -> Confli
         other = f"{translate_label(path_label(now, path))} → {numerals(field_texts.brief(value))}"
     elif path in own_slots(now):
         other = controls(now, None)["method"].text
+    elif path in vars(now).get(OMITTED, ()):
+        other = translate_label(path_label(now, path))
     else:
         other = translate_label(label_of(getattr(now, path)))
     text = translate("{choice} cannot be combined with {other}.", choice=choice, other=other)

@@ -8,7 +8,7 @@ from typing import Any
 from ....core.errors import BadInput
 from ....core.language import translate
 from ....core.spec.problem import Problem, problems_of
-from ....experiments.editing import edit
+from ....experiments.editing import edit, replace
 from ....experiments.experiment import Experiment, Unchecked
 from ....experiments.incompatibilities import misfits
 from ....experiments.methods.swap import METHOD
@@ -104,7 +104,8 @@ class Conflicts:
                 return pretraining_conflict(now, warm, problems, self._runs)
             return conflict_of(now, problems, self._cause or "", self._runs)
         changes, reason = settings.waiting[key]
-        if wanted := unchecked(now, changes):
+        start = replace(now, {"encode": None}, Unchecked) if "encode" in changes else now  # it may have been secure
+        if wanted := unchecked(start, changes):
             if not misfits(wanted) and (lost := lost_codec(now, wanted)):
                 return loss_of(now, key, lost, wanted.changed())
             problems = tuple(misfits(wanted)) or (Problem.of(reason),)
