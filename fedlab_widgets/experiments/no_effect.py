@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from ..core.spec.part import Part, Spec, paths_in
 from ..core.spec.problem import Problem, UnusedSetting, refuse
 from ..core.spec.sharing import in_setting
-from ..core.user_code.user_objects import is_custom_class, user_defines
+from ..core.user_code.user_objects import implements, is_custom_class, user_defines
 from .changes import OPTIMISER
 
 if TYPE_CHECKING:
@@ -54,6 +54,8 @@ def inactive_fields(e: Experiment) -> Iterator[tuple[UnusedSetting, bool]]:
     for slot in idle_slots(e):
         unused = _unused(e, "", slot, "on a baseline that sends no updates", "choose another method")
         yield unused, getattr(e, slot) != type(e).model_fields[slot].default
+    if idle_slots(e) and e.attack and not implements(e.attack, "poison"):
+        yield _unused(e, "", "attack", "on a baseline that sends no updates", "choose another method"), True
     if e.evaluate.patience is None:
         yield _needing(e.evaluate, "evaluate", "min_delta", "evaluate.patience")
     if e.adaptation_steps is None:

@@ -145,6 +145,35 @@ def test_the_name_of_a_recipe_does_not_turn_a_choice_into_its_method():
     assert PLAIN.changed(local=train, name="mine").changed(local=fl.SGD()) == PLAIN.changed(name="mine")
 
 
+@pytest.mark.parametrize(
+    "method, slot, part",
+    [
+        ("krum", "aggregate", fl.Krum(f=3)),
+        (fl.FedPAQ(), "encode", fl.Quantise(levels=8)),
+        (fl.FedAvgM(), "server", fl.ServerMomentum(lr=0.5)),
+        (fl.FairFed(), "fairness", (fl.Reweigh(),)),
+    ],
+    ids=str,
+)
+def test_a_part_that_is_typed_over_the_methods_own_is_a_choice(method, slot, part):
+    e = fl.Experiment(method=method).changed(**{slot: part})
+    assert getattr(e.changed(method=fl.FedProx()), slot) == part
+
+
+def test_the_mean_of_central_dp_leaves_with_it():
+    assert PLAIN.changed(privatise=fl.CentralDP()).changed(method="krum", privatise=None) == PLAIN.changed(
+        method="krum"
+    )
+
+
+def test_a_request_adds_what_it_names():
+    both = by_request(PRIVATE, "add central DP with epsilon 1")
+    assert both == PRIVATE.changed(privatise=fl.CentralDP(epsilon=1))
+    assert by_request(both, "no central DP").local == PRIVATE.local
+    e = fl.Experiment(method=fl.FedProx(mu=0.3))
+    assert by_request(e, "add reweighing") == e.changed(fairness=fl.Reweigh())
+
+
 def test_a_recipe_keeps_its_edited_arguments_in_its_own_row():
     recipe = fl.recipe("krum").changed(aggregate__f=1, encode=fl.Float16())
     baseline, own, other = rows(recipe, method=["fedavg", "krum", "multi-krum"])
@@ -200,7 +229,12 @@ def test_a_baseline_omits_what_does_not_apply_to_it(baseline, changes):
 @pytest.mark.parametrize("baseline", [fl.Centralised(), fl.LocalOnly()], ids=repr)
 def test_a_baseline_refuses_what_is_added_later_and_ignores_it_on_an_axis(baseline):
     e = PLAIN.changed(method=baseline)
-    for changes in ({"privatise": fl.LocalDP()}, {"server.lr": 0.5}, {"aggregate": fl.Median()}):
+    for changes in (
+        {"privatise": fl.LocalDP()},
+        {"server.lr": 0.5},
+        {"aggregate": fl.Median()},
+        {"attack": fl.SignFlip()},
+    ):
         assert e.problems(**changes)
     assert rows(PLAIN, method=[fl.FedAvg(), baseline], **{"server.lr": [0.5]})[1] == e
 

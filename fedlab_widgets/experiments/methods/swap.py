@@ -14,7 +14,7 @@ from ...core.errors import BadInput
 from ...core.spec.auto import with_computed
 from ...core.spec.problem import PrivacyProblem, Problem
 from ...core.spec.sharing import on_setting, replaces_setting, setting_of, without_setting
-from ...parts.aggregate.mean import BOUNDED_MEAN
+from ...parts.aggregate.mean import BOUNDED_MEAN, Mean
 from ...parts.partition.base import unpooled
 from ..automatic import usual_optimiser
 from ..editing import METHOD, METHOD_SLOTS, SHARED_SLOTS, keeping_privacy, refuse_lost_privacy, replace
@@ -79,6 +79,8 @@ def swap(e: Experiment, changes: Mapping[str, Any]) -> Swap:
     before = separate(e)[1]
     setting = replace(before, chosen | dict(keeping_privacy(before, whole)), Unchecked)
     refuse_lost_privacy(before, whole, setting)
+    if "aggregate" not in whole and not _central(setting) and setting.aggregate == Mean(**BOUNDED_MEAN):
+        setting = replace(setting, {"aggregate": None}, Unchecked)   # it came with central DP
     asked = _defaults_asked_for(before, whole, setting)
     dotted = _dotted(changes)
     first = {path: value for path, value in dotted.items()
@@ -235,5 +237,5 @@ def _kept(e: Experiment, slot: str) -> Any:
     if slot == "encode" and e.encode.sums:
         return e.encode
     if slot == "aggregate" and _central(e):   # the noise is calibrated to a bound on each client's weight
-        return e.aggregate if is_mean(e.aggregate) else DEFAULTS[slot].model_copy(update=BOUNDED_MEAN)
+        return e.aggregate if is_mean(e.aggregate) else Mean(**BOUNDED_MEAN)
     return DEFAULTS[slot]

@@ -9,6 +9,7 @@ from typing import Any
 from ...core.errors import BadInput
 from ...core.spec.part import catalogue
 from ...parts.encode.quantise import levels_for
+from ...parts.privatise.gaussian import CentralDP
 from .client_ids import checked_ids, choose_clients, merge_ids
 from .comparisons import has_attack, read_baseline
 from .field_labels import merge_labels, read_labels
@@ -16,7 +17,7 @@ from .lexicon import Meaning, choices_of
 from .names import path_of, read_choices, read_names, read_numbers, read_rest
 from .numbers import PARTS
 from .sentence import SOFT, Match, Sentence, Word
-from .settings import Settings
+from .settings import CLIENT_LEVEL, Settings
 
 Rule = Callable[[Settings, Match], None]
 BAD = "(LIE|LIAR)"
@@ -337,6 +338,11 @@ def different(s: Settings, m: Match) -> None:
 
 
 def private(s: Settings, m: Match) -> None:
+    if CLIENT_LEVEL.search(m.quote):   # it names the mechanism, so no other stands in for it
+        if m.negated:
+            s.reset("privatise")
+            return
+        s.choose(CentralDP)
     slot = "local" if s.get("privatise") is None and "noise_multiplier" in s.get("local") else "privatise"   # DP-SGD
     if m.negated:
         s.end_privacy(slot)

@@ -48,7 +48,8 @@ def outcome(start, text, means):
     before = starts()[start]
     changes = {} if means == "?" else eval(f"dict({means})", {name: getattr(fl, name) for name in fl.__all__
                                                               if name in means})
-    meant = before.changed(**{path.replace("__", "."): value for path, value in changes.items()})
+    free = before.changed(encode=None) if "encode" in changes else before   # no codec replaces secure aggregation
+    meant = free.changed(**{path.replace("__", "."): value for path, value in changes.items()})
     try:
         found = fl.wish(text, before, model="")
     except fl.BadInput as error:
