@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sized
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
 from typing import Any, Literal, NamedTuple, TypeVar
 
+from .context import set_to
 from .types import Interrupted, Stop, never
 
 T = TypeVar("T")
@@ -89,14 +90,9 @@ def awaiting(sites: dict[str, str]) -> None:
         activity.awaited = sites
 
 
-@contextmanager
-def watching(activity: Activity) -> Iterator[None]:
+def watching(activity: Activity) -> AbstractContextManager[None]:
     """Report the loops of this thread to `activity`."""
-    token = _CURRENT.set(activity)
-    try:
-        yield
-    finally:
-        _CURRENT.reset(token)
+    return set_to(_CURRENT, activity)
 
 
 @contextmanager

@@ -7,14 +7,15 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from functools import lru_cache
 from numbers import Number
 from pathlib import Path
 from string import Formatter
 from typing import Any
+
+from .context import set_to
 
 LANGUAGE = "FEDLAB_LANGUAGE"
 LANGUAGES = Path(__file__).with_name("languages")
@@ -30,14 +31,9 @@ def language() -> str:
     return _spoken.get(found[0] if found else "en")
 
 
-@contextmanager
-def speaking(language: str) -> Iterator[None]:
+def speaking(language: str) -> AbstractContextManager[None]:
     """Everything that is said in here is in this language, whatever the environment asks for by now."""
-    before = _spoken.set(language)
-    try:
-        yield
-    finally:
-        _spoken.reset(before)
+    return set_to(_spoken, language)
 
 
 def translate(sentence: str, **values: Any) -> str:

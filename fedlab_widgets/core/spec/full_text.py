@@ -6,14 +6,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 
+from ..context import set_to
+
 FULL_TEXT = ContextVar("full_text", default=False)
 
 
 @contextmanager
 def full_text() -> Iterator[None]:
     """Within it, specs print in full, also inside lists and other containers. It can decorate a function."""
-    token = FULL_TEXT.set(True)
-    try:
+    with set_to(FULL_TEXT, True):
         yield
-    finally:
-        FULL_TEXT.reset(token)

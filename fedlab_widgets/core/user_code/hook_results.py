@@ -15,6 +15,7 @@ import torch
 from torch import Tensor
 from torch.overrides import TorchFunctionMode
 
+from ..context import set_to
 from ..errors import BadInput
 from ..types import AggregationResult
 from .user_objects import user_defines
@@ -68,16 +69,13 @@ def attribute(part: Any, name: str) -> Any:
 
 def _call(part: Any, name: str, hook: Callable[..., Any], /, *args: Any, **keywords: Any) -> Any:
     form = None if keywords else FORMS[part.slot][name](part, *args)
-    token = _INSIDE.set(part)
     try:
-        with _MixedProducts() if part.slot == "aggregate" else nullcontext():
+        with set_to(_INSIDE, part), _MixedProducts() if part.slot == "aggregate" else nullcontext():
             result = hook(*args, **keywords)
     except RuntimeError as error:
         if name == "step" and "must match the size" in str(error):
             error.add_note('The model is longer than an update: write state.model + world.sent.put(value["update"]).')
         raise
-    finally:
-        _INSIDE.reset(token)
     return _converted(result, form, f"{type(part).__name__}.{name}")
 
 

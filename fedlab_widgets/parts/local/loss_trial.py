@@ -15,6 +15,7 @@ from torch.nn import functional as F
 from torch.overrides import TorchFunctionMode
 
 from ...core import plain_path
+from ...core.context import set_to
 from ...core.data.model_io import map_tensors
 from ...core.fast.recurrent_steps import CELLS
 from ...core.fast.stacked_module import SeededDropout
@@ -59,11 +60,8 @@ CLIPPED_WEIGHTS = Problem(
 def closure_findings() -> Iterator[Findings]:
     """Collect the results of `examine_closure` during a method's trial. Its loss exists only while `train` runs."""
     findings: Findings = []
-    token = _FINDINGS.set(findings)
-    try:
+    with set_to(_FINDINGS, findings):
         yield findings
-    finally:
-        _FINDINGS.reset(token)
 
 
 def examine_closure(world: World, loss: Function, weights: list[Tensor]) -> None:

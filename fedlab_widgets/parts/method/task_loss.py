@@ -1,13 +1,13 @@
 """The task's loss, which `Method.sgd` minimises by default."""
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from functools import partial
 from typing import Any
 
 from torch import Tensor, nn
 
+from ...core.context import set_to
 from ...core.errors import BadInput
 from ...core.plain_path import objective
 from ...core.world import World
@@ -16,14 +16,9 @@ from ..local.optimiser import Loss
 _WORLD: ContextVar[World | None] = ContextVar("world of the running hook", default=None)
 
 
-@contextmanager
-def using_task(world: World) -> Iterator[None]:
+def using_task(world: World) -> AbstractContextManager[None]:
     """Make a run's task the one whose loss is the default, while a hook runs."""
-    token = _WORLD.set(world)
-    try:
-        yield
-    finally:
-        _WORLD.reset(token)
+    return set_to(_WORLD, world)
 
 
 def task_loss(model: Any) -> Loss:
