@@ -6,7 +6,7 @@ from pydantic import Field
 from ...core.spec.part import part
 from ...core.types import VALUES
 from ..shared_scenarios import compression
-from .base import Encode
+from .base import Encode, spread
 
 TYPES = {"float16": torch.float16, "bfloat16": torch.bfloat16}
 
@@ -41,19 +41,14 @@ class Float16(Encode):
     def encode(self, rows, space, keys, mine):
         scale = torch.stack([part.abs().amax(1) for part in space.split(rows).values()], 1)
         tiny = torch.finfo(rows.dtype).tiny
-        shares = rows / spread(scale, space).clamp(min=tiny)
+        shares = rows / spread(scale, [block.width for block in space.blocks]).clamp(min=tiny)
         # As whole numbers of 16 bits: packing knows no bfloat16.
         return {"values": shares.to(TYPES[self.format]).view(torch.int16), "scale": scale}, mine
 
     def decode(self, arrays, space):
         scale = arrays["scale"]
-        return arrays["values"].contiguous().view(TYPES[self.format]).to(scale.dtype) * spread(scale, space)
+        shares = arrays["values"].contiguous().view(TYPES[self.format]).to(scale.dtype)
+        return shares * spread(scale, [block.width for block in space.blocks])
 
     def phrase(self):
         return f"updates were sent in {self.format}"
-
-
-def spread(scale, space):
-    """One number a block [C, blocks] -> beside every column [C, D]."""
-    widths = torch.tensor([b.width for b in space.blocks], device=scale.device)
-    return scale.repeat_interleave(widths, 1, output_size=space.width)

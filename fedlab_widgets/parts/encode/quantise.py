@@ -7,7 +7,7 @@ from ...core.spec.aliases import renamed
 from ...core.spec.part import part
 from ...core.types import VALUES
 from ..shared_scenarios import compression
-from .base import Encode
+from .base import Encode, spread
 from .bit_packing import bytes_for, packed, unpacked
 
 
@@ -78,7 +78,7 @@ class Quantise(Encode):
     def _spread(self, numbers, space):
         """One number a bucket -> beside every column [C, D]."""
         widths = [min(self.bucket, b.width - at) for b in space.blocks for at in range(0, b.width, self.bucket)]
-        return numbers.repeat_interleave(torch.tensor(widths, device=numbers.device), 1, output_size=space.width)
+        return spread(numbers, widths)
 
     def phrase(self):
         return (f"updates were stochastically quantised to {2 * self.levels + 1:,} levels, scaled by the norm of each "

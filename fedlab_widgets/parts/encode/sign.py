@@ -4,10 +4,9 @@ from pydantic import Field
 from ...core.spec.part import part
 from ...core.types import VALUES, PartState
 from ..shared_scenarios import compression
-from .base import Encode
+from .base import Encode, spread
 from .bit_packing import bytes_for, packed, unpacked
 from .error_feedback import kept, residual
-from .float16 import spread
 
 
 @part
@@ -48,7 +47,8 @@ class Sign(Encode):
 
     def decode(self, arrays, space):
         scale = arrays["scale"]
-        return (1 - 2 * unpacked(arrays["signs"], 1, space.width)).to(scale.dtype) * spread(scale, space)
+        signs = (1 - 2 * unpacked(arrays["signs"], 1, space.width)).to(scale.dtype)
+        return signs * spread(scale, [block.width for block in space.blocks])
 
     def phrase(self):
         return ("the signs and the mean magnitude of each update were sent"

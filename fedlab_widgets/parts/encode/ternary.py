@@ -8,7 +8,7 @@ from ...core.random import noise
 from ...core.spec.part import part
 from ...core.types import VALUES, PartState, UpdateLayout
 from ..shared_scenarios import compression
-from .base import Encode
+from .base import Encode, spread
 
 PLACES = (1, 3, 9, 27, 81)   # five digits of base 3 fill a byte
 
@@ -50,7 +50,7 @@ class Ternary(Encode):
             layers = [layer.clamp(-bound, bound) for layer, bound in zip(layers, bounds, strict=True)]
         scale = torch.stack([layer.abs().amax(1) for layer in layers], dim=1)
         size = torch.cat([*layers], dim=1).abs()
-        one = noise.uniforms(keys, space.width, rows) * _spread(scale, space) < size
+        one = noise.uniforms(keys, space.width, rows) * spread(scale, _layers(space)) < size
         codes = torch.where(one, torch.where(rows < 0, 2, 1), 0)
         digits = torch.nn.functional.pad(codes, (0, -space.width % len(PLACES))).unflatten(1, (-1, len(PLACES)))
         return {"codes": (digits * digits.new_tensor(PLACES)).sum(2).to(torch.uint8), "scale": scale}, mine
@@ -58,7 +58,7 @@ class Ternary(Encode):
     def decode(self, arrays: dict[str, Tensor], space: UpdateLayout) -> Tensor:
         raw, scale = arrays["codes"].to(torch.int32), arrays["scale"]
         digits = (raw[:, :, None] // raw.new_tensor(PLACES) % 3).flatten(1)[:, :space.width]
-        return torch.where(digits == 2, -1, digits).to(scale.dtype) * _spread(scale, space)
+        return torch.where(digits == 2, -1, digits).to(scale.dtype) * spread(scale, _layers(space))
 
     def phrase(self) -> str:
         cut = "" if self.clip is None else f", after clipping at {self.clip:g} times the root mean square"
@@ -69,9 +69,3 @@ class Ternary(Encode):
 def _layers(space: UpdateLayout) -> list[int]:
     """How many columns each layer takes."""
     return [width for block in space.blocks for width in block.sizes]
-
-
-def _spread(scale: Tensor, space: UpdateLayout) -> Tensor:
-    """One number a layer -> beside every column [C, D]."""
-    widths = torch.tensor(_layers(space), device=scale.device)
-    return scale.repeat_interleave(widths, 1, output_size=space.width)
