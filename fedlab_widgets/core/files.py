@@ -42,8 +42,7 @@ def write_new(path: Path, content: Iterable[bytes | memoryview], mode: int = 0o6
     """Write a new file in place of any file or link of that name, and flush it to disk. Raises OSError."""
     path.unlink(missing_ok=True)
     with open(path, "xb", opener=lambda name, flags: os.open(name, flags, mode)) as file:
-        for piece in content:
-            file.write(piece)
+        file.writelines(content)
         settle(file)
 
 

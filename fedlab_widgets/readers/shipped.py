@@ -242,11 +242,6 @@ def read_austen() -> dict[str, tuple[str, ...]]:
             for title, name in _NOVELS.items()}
 
 
-def read_austen_weights() -> bytes:
-    """The pretrained transformer, in the safetensors format. Raises DataError for a bad file."""
-    return _read("austen/transformer.safetensors.gz")
-
-
 def _paragraphs(text: str) -> str:
     return "\n".join(" ".join(lines.split()) for lines in re.split(r"\n\s*\n", text.strip()))
 

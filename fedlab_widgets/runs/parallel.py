@@ -35,7 +35,7 @@ from ..engine.samples import features
 from ..engine.workers import inside, pool
 from ..engine.workers.shipment import Shipment, StaysHere, refuse_patches
 from ..experiments.experiment import Experiment
-from ..parts.task import arrays
+from ..parts.task import array_store, arrays
 from .preparation import reopened
 from .session import record
 from .store.external_files import check_unchanged
@@ -230,7 +230,7 @@ def _begin(key: str, rows: list, blocks: dict, executor: Executor | None, chunk:
     features.hold(blocks)
     held: list[Any] = [blocks]
     for task, named in rows:
-        arrays.put_rows(task, named)
+        array_store.keep(task.sha256, named)
         held.append(arrays.rows_of(task))
     inside.HERE.kept = {"key": key, "rows": held, "run": _slices(_Scratch(files), job, executor, device, chunk)}
     return _advance()

@@ -80,7 +80,7 @@ def _epochs(e: Experiment, sizes: Sizes) -> int:
     if e.local.needs_columns:  # in vertical FL, one epoch passes over the whole table, and every step is transmitted
         return 1
     if not (e.net.cached_backbone or sizes.adapts_epochs and input_width(e)):  # an epoch may be costly
-        return e.task.default_epochs
+        return 1
     reads_pixels = len(sizes.shape) > 1 and not e.net.cached_backbone
     steps = PIXEL_STEPS if reads_pixels else STEPS
     steps_per_epoch = math.ceil(sizes.samples / CLIENTS / BATCH)

@@ -9,11 +9,12 @@ from ...core.errors import BadInput
 from ...core.notes import PrivacyNote
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...readers.shipped import read_austen_weights
+from ...readers.shipped import _read as read_file
 from ..task.benchmarks.austen import CHARACTERS, NAMES
 from .base import Net
 from .transformer import Decoder
 
+WEIGHTS = "austen/transformer.safetensors.gz"
 CONTEXT, WIDTH, LAYERS, HEADS = 32, 32, 8, 2
 NOVELS = 3   # it has read so many, in the order of publication
 
@@ -44,7 +45,7 @@ class AustenTransformer(Net):
         if inputs[0] > CONTEXT:
             raise BadInput(f"task.context = {inputs[0]} exceeds the context length of net = {self._title}; use 8 to "
                            f"{CONTEXT}, or choose net=char_transformer")
-        net, weights = Decoder(inputs[0], outputs, WIDTH, self.layers, HEADS), load(read_austen_weights())
+        net, weights = Decoder(inputs[0], outputs, WIDTH, self.layers, HEADS), load(read_file(WEIGHTS))
         weights["place"] = weights["place"][:inputs[0]]   # it has learnt to go on from every place
         net.load_state_dict({name: weights[name] for name in net.state_dict()})
         return net

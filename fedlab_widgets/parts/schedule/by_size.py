@@ -39,15 +39,12 @@ class BySize(Sampler):
 
     def select(self, world: World, eligible: Sequence[int], round: int, key: Tensor) -> Tensor:
         sizes = world.shards.train
-        return self._first(sizes if isinstance(eligible, range) else sizes[list(eligible)], key)
+        return self._draw_for(sizes if isinstance(eligible, range) else sizes[list(eligible)], round, key)
 
     def draw(self, eligible: int, round: int, key: Tensor) -> Tensor:
-        return self._first(torch.ones(eligible), key)
+        return self._draw_for(torch.ones(eligible), round, key)
 
     def _draw_for(self, sizes: Tensor, round: int, key: Tensor) -> Tensor:
-        return self._first(sizes, key)
-
-    def _first(self, sizes: Tensor, key: Tensor) -> Tensor:
         """The first m of exponential clocks with these rates are distributed as m successive weighted draws."""
         times = -seeds.uniforms(key, len(sizes), torch.float64).log() / sizes
         return times.topk(min(self.m, len(sizes)), largest=False).indices.sort().values

@@ -312,7 +312,7 @@ def find_rows(task: Arrays) -> bool:
 
 
 def rows_behind(parts: Iterable[object]) -> list[tuple[Arrays, dict[str, np.ndarray]]]:
-    """The arguments of `put_rows` that another process needs for these parts."""
+    """Each task among these parts with its rows, for another process."""
     tasks = {task.sha256: task for task in parts if isinstance(task, Arrays)}
     return [(task, dict(rows_of(task))) for task in tasks.values()]
 
@@ -357,8 +357,3 @@ def kept_like(task: Any, other: Any) -> Any:
 def earlier_read_as(task: Arrays, read: Callable[[], str]) -> None:
     """Let stored runs find the rows that an earlier version made of this task's input. `read` makes them on demand."""
     rows_of(task).add_earlier_reading(read)
-
-
-def put_rows(task: Arrays, rows: dict[str, np.ndarray]) -> None:
-    """Bring back rows that a run folder kept."""
-    array_store.keep(task.sha256, rows)

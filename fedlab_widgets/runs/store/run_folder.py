@@ -34,7 +34,7 @@ from ...core.tensor_file import Stored, loaded
 from ...core.types import ClientTable, PartState, RunState
 from ...core.user_code.client_state import BytesTable
 from ...experiments.experiment import SCHEMA, Experiment
-from ...parts.task import arrays
+from ...parts.task import array_store, arrays
 from ...stored.earlier_custom_parts import custom_parts_of
 from . import event_log, snapshot_index
 from .about import About
@@ -239,7 +239,7 @@ class RunFolder:
                 raise
             raise BadInput(f"{self.path / DATA} is damaged ({error}); restore it from a copy, or delete it and call "
                            f"{task.made_by} first") from None
-        arrays.put_rows(task, {name: t.clone().numpy() for name, t in tensors.items()})
+        array_store.keep(task.sha256, {name: t.clone().numpy() for name, t in tensors.items()})
         if schema := self.schema():
             arrays.put_schema(task, schema)
         return arrays.hold(task)
