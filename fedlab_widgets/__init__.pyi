@@ -131,7 +131,7 @@ from .course.ask import ask as ask
 from .course.ask import student as student
 from .course.attack_playground import AttackPlayground as AttackPlayground
 from .course.diagram import diagram as diagram
-from .course.grading import collect as collect
+from .course.hand_ins.collect import collect as collect
 from .course.learner import Learner as Learner
 from .disparity.audit import audit as audit
 from .disparity.examples import canonical as canonical

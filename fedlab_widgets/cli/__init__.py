@@ -329,7 +329,7 @@ def grade(folder: Annotated[Path, typer.Argument(help="A folder with one folder 
           texts: Annotated[Path | None, typer.Option(help="Your own questions, to mark them again too.")] = None,
           depth: Annotated[int | None, typer.Option(help="The folder level with one entry per student.")] = None):
     """Print each student's points as CSV. Numbers and choices are marked again; code keeps its stored mark."""
-    from ..course.grading import collect
+    from ..course.hand_ins.collect import collect
     from ..drawing.spreadsheet import csv_text
 
     print(csv_text(collect(folder, depth=depth, texts=texts).points), end="")

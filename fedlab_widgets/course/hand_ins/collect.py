@@ -6,14 +6,17 @@ import contextlib
 import warnings
 from collections.abc import Callable, Container, Iterable
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
 from ...core.text import listed
 from ...runs.report.differences import differing
-from ...runs.store.answer_sheet import Answered, AnswerSheet
+from ...runs.store.answer_sheet import AnswerSheet
 from ...runs.store.run_list import Listed, row, titles
+from ..grading import mark_again
+from ..questions import Question, translations
 from .reading import NO_WORK, HandIns, read_hand_ins
 
 if TYPE_CHECKING:
@@ -21,7 +24,6 @@ if TYPE_CHECKING:
 
     from ...drawing.figure import Figure
 
-Marker = Callable[[str, Answered], bool]   # marks the named question's answers in place; False if it cannot
 NAMED = 60      # points that have room for names
 AXES = {"accuracy": "Test accuracy", "gap": "Demographic parity difference (points)",
         "megabytes": "Communication (MB)", "rounds": "rounds"}
@@ -109,10 +111,41 @@ def _places(values: pd.Series, low: float, high: float) -> pd.Series:
     return (values - low) / (high - low)
 
 
-def collect(folder: str | Path, *, depth: int | None = None, mark: Marker | None = None) -> Collected:
-    """Gather the work of many people; see `fl.collect`, which passes the course's questions as `mark`."""
+def collect(folder: str | Path, *, depth: int | None = None, texts: str | Path | None = None) -> Collected:
+    """Gather the runs and answers that a class handed in.
+
+    Every input is read, or listed with the reason why not. Stored numbers and choices are marked again, in any of the
+    course's languages, and earn points as `fl.ask` describes. Code is never executed, so it keeps its stored mark.
+
+    A person is named by `fl.student`, else by the folder. Namesakes stay apart, as do hand-ins with contradictory
+    answers. The answer sheets within one student's folder are merged, and a copy of a run counts once. A run with a
+    wrong checksum is unread; checksums reveal damage, but are not signatures. Also unread are archives with over
+    200,000 entries or 4 GB, or nested in more than four others, and records over 1 GB or an eighth of the free memory.
+
+    Args:
+        folder: A folder with one folder, zip or tar archive per person, or an archive of such a folder.
+        depth: The level that has one entry per person, such as 2 for `class/monday/ada`. Inferred by default,
+            which can take the unnamed work of a whole group for one person's.
+        texts: A folder of your own questions, as given to `fl.ask`.
+
+    Returns:
+        A `Collected` with the tables `data` (a row per run), `answers` and `points` (a row per student) and `inputs`.
+
+    Raises:
+        BadInput: There is no readable run or answer sheet.
+
+    Example:
+        >>> import fedlab_widgets as fl, tempfile
+        >>> place, quick = tempfile.mkdtemp(), fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), rounds=1)
+        >>> for who, rule in {"Ada": fl.Mean(), "Ben": fl.Median()}.items():
+        ...     _ = fl.run(quick.changed(aggregate=rule), out=f"{place}/{who}", by=who, progress=False)
+        >>> collect(place).data[["who", "name"]].values.tolist()
+        [['Ada', 'mean'], ['Ben', 'median']]
+    """
     import pandas as pd
 
+    if texts is not None and not Path(texts).is_dir():
+        raise BadInput(f"texts = {str(texts)!r} must be the folder that holds your TOML files.")
     root = Path(folder).expanduser()
     if not root.exists():
         raise BadInput(f"{str(folder)!r} is not a folder or archive; pass the one that contains the submissions")
@@ -124,11 +157,11 @@ def collect(folder: str | Path, *, depth: int | None = None, mark: Marker | None
         reasons = "".join(f" {path}: {why}." for path, why in unread.items() if why != NO_WORK)
         raise BadInput(f"{str(folder)!r} contains no runs and no answers; pass the folder or zip file with the "
                        f"submissions: run folders and answers.json.{reasons:.1000}")
-    data, (answers, points) = _runs(found, root), _answers(found, mark)
+    data, (answers, points) = _runs(found, root), _answers(found, texts)
     inputs = [(str(root.joinpath(*one.parts)), found.roster.who[one], True, "; ".join(found.notes[one]))
               for one in found.work] + [(path, "", False, why) for path, why in unread.items()]
     for message in _warnings(unread, found.roster.namesakes):
-        warnings.warn(message, stacklevel=3 if mark else 2)
+        warnings.warn(message, stacklevel=2)
     return Collected(data, answers, unread, pd.DataFrame(sorted(inputs), columns=["path", "who", "read", "note"]),
                      points)
 
@@ -166,14 +199,18 @@ def _runs(found: HandIns, root: Path) -> pd.DataFrame:
     return pd.concat([frame, pd.DataFrame(more, index=frame.index)], axis=1)
 
 
-def _answers(found: HandIns, mark: Marker | None) -> tuple[pd.DataFrame, pd.DataFrame]:
+def _answers(found: HandIns, texts: str | Path | None) -> tuple[pd.DataFrame, pd.DataFrame]:
     """The tables `answers` and `points`, each with a row per student."""
     import pandas as pd
+
+    @cache
+    def versions(name: str) -> list[Question]:
+        return texts is not None and translations(name, texts) or translations(name)
 
     students = dict[str, AnswerSheet]()
     for one in found.work:
         if isinstance(one.item, AnswerSheet):
-            found.notes[one] += _mark_again(one.item, mark) if mark else []
+            found.notes[one] += _mark_again(one.item, versions)
             questions = students.setdefault(found.roster.who[one], AnswerSheet()).questions
             for name, answered in one.item.questions.items():
                 questions[name] = answered.merged(questions.get(name, answered))
@@ -189,12 +226,12 @@ def _answers(found: HandIns, mark: Marker | None) -> tuple[pd.DataFrame, pd.Data
     return answers, answers[["who", "points"]].join(points.fillna(0).astype(int))
 
 
-def _mark_again(sheet: AnswerSheet, mark: Marker) -> list[str]:
+def _mark_again(sheet: AnswerSheet, versions: Callable[[str], list[Question]]) -> list[str]:
     """Replace the stored marks. Returns notes on the marks that changed or could not be checked."""
     changed, unchecked = [], []
     for name, answered in sheet.questions.items():
         stored = [one.right for one in answered.tries]
-        if not mark(name, answered) and stored:
+        if not mark_again(versions(name), answered) and stored:
             unchecked.append(name)
         elif stored != [one.right for one in answered.tries]:
             changed.append(name)

@@ -10,7 +10,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.language import speaking
-from fedlab_widgets.course.grading import collect
+from fedlab_widgets.course.hand_ins.collect import collect
 from fedlab_widgets.course.questions import TEXTS, find
 
 pytestmark = pytest.mark.slow
