@@ -15,6 +15,7 @@ from ....core.spec.part import part
 from ....readers.download_sources import PREPARING, Progress, from_hub
 from ....readers.images.image_parquet import read_table
 from ....readers.images.picture_pixels import CHUNK, fill
+from ..arrays import _floats
 from .client_samples import federated_data, of_some_clients, positions, shuffled
 from .downloadable import Downloadable, Prepared
 from .pixels import unit_pixels
@@ -73,10 +74,7 @@ class ImageBenchmark(Downloadable):
 
     def _data(self, arrays: Prepared, column: str, train: np.ndarray, test: np.ndarray, **clients: Any) -> Data:
         def scaled(mask: np.ndarray) -> np.ndarray:   # as fl.from_folder does, so that both give the same inputs
-            x = arrays["x"][mask].astype(np.float32)
-            x /= 127.5
-            x -= 1
-            return x
+            return _floats(torch.from_numpy(arrays["x"][mask])).numpy()
 
         self.check_memory(5 * int((train | test).sum()) * arrays["x"][0].size,
                           "Reduce task.writers" if clients else "Close other programs")
