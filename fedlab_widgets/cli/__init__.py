@@ -416,10 +416,10 @@ def finish(folder: Path | None, work: Callable[[], Run]) -> None:
 def table_of(path: str, roles: dict[str, str]):
     """The task that a table makes. Raises BadInput where nobody says what is to be predicted."""
     from ..parts.task.frame import from_file
-    from ..readers.tables.read_table import read_table
+    from ..readers.tables.read_table import load_table
 
     if "outcome" not in roles:
-        there = ", ".join(map(str, list(read_table(path).columns)[:12]))
+        there = ", ".join(map(str, list(load_table(path).frame.columns)[:12]))
         raise BadInput(f"{path} is a table, so a target column is required: fedlab run {path} --outcome COLUMN, one of "
                        f"{there}; or upload it in the lab (fedlab lab)")
     return from_file(path, **roles)

@@ -35,7 +35,7 @@ class EarlierTable(Table):
 
 
 def of_frame(frame: pd.DataFrame) -> Table:
-    return _table(frame if frame.attrs.get("typed") else _typed(frame))
+    return _table(_typed(frame))
 
 
 def of_file(source: str | Path | bytes, names: Sequence[str] | None = None, encoding: str | None = None,

@@ -168,7 +168,7 @@ def _samples(
             f"{argument} has no usable rows. Each needs a value in {' and '.join(map(repr, roles.values()))}."
         )
     values = [values_of(pd.Series(column.array[~gaps])) for column in columns]
-    notes = [*frame.attrs.get("notes", ()), *total_row(roles.get("outcome"), values[0])]
+    notes = [*total_row(roles.get("outcome"), values[0])]
     if gaps.any():
         notes.append(f"{gaps.sum():,} rows with missing values are left out")
     if notes:

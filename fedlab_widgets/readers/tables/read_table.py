@@ -39,14 +39,6 @@ class Content(NamedTuple):
     other_sheets: tuple[str, ...] = ()
 
 
-def read_table(source: str | Path | bytes, name: str = "", names: Sequence[str] | None = None,
-               encoding: str | None = None, sheet: str | None = None) -> pd.DataFrame:
-    """The frame of `load_table`, with its notes in `frame.attrs["notes"]`."""
-    table = load_table(source, name, names, encoding, sheet)
-    table.frame.attrs |= {"notes": [*table.notes, *table.column_notes.values()], "typed": True}
-    return table.frame
-
-
 def load_table(source: str | Path | bytes, name: str = "", names: Sequence[str] | None = None,
                encoding: str | None = None, sheet: str | None = None, *, numbered: bool = False,
                decimal: str = "", semicolons: bool = False) -> Table:

@@ -56,9 +56,9 @@ class Table:
         if not isinstance(frame, pd.DataFrame) or not frame.columns.is_unique:
             raise BadInput("frame must be a pandas DataFrame with unique column names; pass one row per sample and one "
                            "column per attribute")
-        frame, notes = frame.copy(deep=False), tuple(frame.attrs.get("notes", ()))
-        found = typed(frame, convert=not frame.attrs.get("typed"))
-        return cls(found.frame, frame.__getitem__, ({"formats": found.formats},), notes, found.notes)
+        frame = frame.copy(deep=False)
+        found = typed(frame)
+        return cls(found.frame, frame.__getitem__, ({"formats": found.formats},), (), found.notes)
 
     def column(self, name: Any) -> Hashable | None:
         """The column that a name stands for, whatever its spaces and Unicode form; None if there is none."""

@@ -13,7 +13,7 @@ from ...core.errors import BadInput
 from .table_limits import require_memory
 
 TABLES = (".csv", ".tsv", ".data", ".parquet", ".xlsx", ".xls", ".xlsm", ".xlsb", ".ods", ".txt")
-ENDINGS = (*TABLES, ".dat", ".zip", ".gz")   # of the files that `read_table` reads
+ENDINGS = (*TABLES, ".dat", ".zip", ".gz")   # of the files that `load_table` reads
 PACKED = GZIP, ZIP = b"\x1f\x8b", b"PK\x03\x04"   # how they begin
 TIGHTEST = 1032   # bytes that one byte of a gz file stands for at most
 UNPACKED = 10**9   # bytes that a packed file may hold: they lie in memory

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import example, given, settings
 
 import fedlab_widgets as fl
-from fedlab_widgets.readers.tables.read_table import read_table
+from fedlab_widgets.readers.tables.read_table import load_table
 
 CELLS = st.one_of(
     st.sampled_from(["", " ", "?", "NA", "1", "0", "-1", "1,005", "1.005", "1.005,5", "€ 3", "12 %", "1e999",
@@ -38,7 +38,7 @@ def test_a_table_or_a_sentence(raw):
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
         try:
-            frame = read_table(raw, "some.csv")
+            frame = load_table(raw, "some.csv").frame
         except fl.BadInput as error:
             assert str(error).count("some.csv") == 1 and "\n" not in str(error) and "range" not in str(error)
             return

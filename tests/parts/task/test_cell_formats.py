@@ -8,7 +8,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.readers.tables.cell_formats import typed
-from fedlab_widgets.readers.tables.read_table import read_table
+from fedlab_widgets.readers.tables.read_table import load_table
 
 
 def read(*cells, **others):
@@ -53,7 +53,7 @@ def test_dates():
 
 
 def table(text, encoding="utf-8", **how):
-    return read_table(text.encode(encoding), "people.csv", **how)
+    return load_table(text.encode(encoding), "people.csv", **how).frame
 
 
 ROWS = "".join(f"{20 + i};{'fm'[i % 2]};{'é–'[i % 2]}\n" for i in range(12))
@@ -63,10 +63,11 @@ ROWS = "".join(f"{20 + i};{'fm'[i % 2]};{'é–'[i % 2]}\n" for i in range(12))
     ("sep=;\nage;sex;mark\n", "utf-8"), ("\n\nage;sex;mark\n", "utf-16"),
     ("People of 2024;;\nage;sex;mark\n", "cp1252"), ("age;sex;mark\n", "utf-8-sig")])
 def test_files_as_they_are_saved(start, encoding):
-    frame = table(start + ROWS, encoding)
+    found = load_table((start + ROWS).encode(encoding), "people.csv")
+    frame = found.frame
     assert list(frame.columns) == ["age", "sex", "mark"] and len(frame) == 12
     assert frame.age.tolist() == list(range(20, 32)) and frame.mark.tolist()[:2] == ["é", "–"]
-    assert ("Windows-1252" in " ".join(frame.attrs["notes"])) is (encoding == "cp1252")
+    assert ("Windows-1252" in " ".join(found.notes)) is (encoding == "cp1252")
 
 
 def test_names_that_are_words_for_nothing_stay():

@@ -6,7 +6,7 @@ import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.readers.tables.read_table import read_table
+from fedlab_widgets.readers.tables.read_table import load_table
 
 HEADER = ["id", "age", "town", "paid"]
 ROWS = [[str(i + 1), str(20 + i * 7 % 40), ["Zürich", "Köln", "Łódź"][i % 3], ["no", "yes"][i % 2]] for i in range(300)]
@@ -17,8 +17,8 @@ def text(rows, delimiter=","):
 
 
 def read(content, **how):
-    frame = read_table(content if isinstance(content, bytes) else content.encode(), "t.csv", **how)
-    return frame, " ".join(frame.attrs["notes"])
+    table = load_table(content if isinstance(content, bytes) else content.encode(), "t.csv", **how)
+    return table.frame, " ".join([*table.notes, *table.column_notes.values()])
 
 
 def cells(frame):

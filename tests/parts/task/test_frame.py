@@ -9,7 +9,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.parts.task.arrays import rows_of
 from fedlab_widgets.parts.task.frame_plan import plan
-from fedlab_widgets.readers.tables.read_table import read_table
+from fedlab_widgets.readers.tables.read_table import load_table
 
 
 def people(**columns) -> pd.DataFrame:
@@ -153,9 +153,9 @@ def written(path, delimiter, encoding, decimal="."):
 @pytest.mark.filterwarnings("ignore:.*was read as Windows-1252")
 def test_csv_as_people_have_it(tmp_path, delimiter, encoding, decimal):
     path = written(tmp_path / "Größen.csv", delimiter, encoding, decimal)
-    frame = read_table(path)
+    frame = load_table(path).frame
     assert list(frame.columns) == ["näme", "höhe", "ok"] and frame["höhe"].tolist() == [i + 0.5 for i in range(12)]
-    pd.testing.assert_frame_equal(frame, read_table(path.read_bytes(), path.name))   # as a page sends it
+    pd.testing.assert_frame_equal(frame, load_table(path.read_bytes(), path.name).frame)   # as a page sends it
     task = fl.from_file(path, "ok", exclude="näme")
     assert task.title == "Größen.csv" and task.labels == ("ja", "nein") and task.shape == (12, 1)
     assert task.made_by == "fl.from_file('Größen.csv', outcome='ok', exclude='näme', name='Größen.csv')"
@@ -163,11 +163,11 @@ def test_csv_as_people_have_it(tmp_path, delimiter, encoding, decimal):
 
 def test_commas_in_quotes_do_not_count(tmp_path):
     text = '"age, in years";"sex";"ok"\n' + "".join(f"{i};f;{i % 2}\n" for i in range(12))
-    assert list(read_table(text.encode()).columns) == ["age, in years", "sex", "ok"]
+    assert list(load_table(text.encode()).frame.columns) == ["age, in years", "sex", "ok"]
 
 
 def test_question_marks_are_gaps():
-    frame = read_table(("age, town, ok\n" + "1, ?, 0\n?, Rome, 1\n" * 6).encode())
+    frame = load_table(("age, town, ok\n" + "1, ?, 0\n?, Rome, 1\n" * 6).encode()).frame
     assert frame.isna().sum().tolist() == [6, 6, 0] and frame["age"].dtype == float and frame["town"][1] == "Rome"
 
 
@@ -188,7 +188,7 @@ def test_files_that_are_no_tables_are_refused_in_words(tmp_path, content, said):
     path.write_bytes(content)
     for source in (path, content):
         with pytest.raises(fl.BadInput, match=f"^people.csv .*{said}"):
-            read_table(source, "people.csv")
+            load_table(source, "people.csv")
 
 
 def test_a_path_that_is_not_there(tmp_path):

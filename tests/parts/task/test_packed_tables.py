@@ -12,7 +12,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.readers.tables import unpack_table
-from fedlab_widgets.readers.tables.read_table import read_table
+from fedlab_widgets.readers.tables.read_table import load_table
 
 CSV = b"name,age\nAda,36\nBob,41\n"
 PEOPLE = [["name", "age"], ["Ada", 36], ["Bob", 41]]
@@ -124,9 +124,9 @@ def xls(rows):
 def test_it_is_read_as_the_csv_file(tmp_path, raw):
     (tmp_path / "people").write_bytes(raw)
     for source in (raw, tmp_path / "people"):
-        frame = read_table(source, "people")
-        pd.testing.assert_frame_equal(frame, read_table(CSV, "people"))
-        assert frame.attrs["notes"] == []
+        table = load_table(source, "people")
+        pd.testing.assert_frame_equal(table.frame, load_table(CSV, "people").frame)
+        assert not table.notes and not table.column_notes
 
 
 def test_dates_numbers_and_errors_of_formulas():
@@ -134,7 +134,7 @@ def test_dates_numbers_and_errors_of_formulas():
             [datetime(2023, 12, 31), 12.5, "12 %", "a;b", True],
             [datetime(1953, 1, 2, 8, 30), Error("#N/A"), "7 %", "one\ntwo", False],
             [None, 1e-3, Error("#DIV/0!"), "#REF!", True]]
-    frame = read_table(xlsx(A=rows), "people.xlsx")
+    frame = load_table(xlsx(A=rows), "people.xlsx").frame
     assert frame.day.dropna().astype(str).tolist() == ["2023-12-31 00:00:00+00:00", "1953-01-02 08:30:00+00:00"]
     assert frame.paid.tolist()[::2] == [12.5, 0.001] and frame.share.tolist()[:2] == [12, 7]
     assert frame.text.tolist()[:2] == ["a;b", "one two"] and frame.ok.tolist() == [True, False, True]
@@ -144,7 +144,7 @@ def test_dates_numbers_and_errors_of_formulas():
 def test_titles_merged_cells_and_empty_edges():
     rows = [["People of 2023"], [], [None, None, "city", "name", None, "age"], [None, None, "Rome", "Ada", None, 36],
             [None, None, None, "Bob", None, 41], [], [None, None, "Oslo", "Eve", None, 29]]
-    frame = read_table(xlsx(A=rows, merged=["A1:F1", "C4:C5"]), "people.xlsx")
+    frame = load_table(xlsx(A=rows, merged=["A1:F1", "C4:C5"]), "people.xlsx").frame
     assert frame.to_dict("list") == {"city": ["Rome", "Rome", "Oslo"], "name": ["Ada", "Bob", "Eve"],
                                      "age": [36, 41, 29]}
 
@@ -152,15 +152,15 @@ def test_titles_merged_cells_and_empty_edges():
 def test_the_sheet_with_a_table_and_which_one():
     remark = [["Made by the registry"], ["in December"]]
     raw = xlsx(Old=CODES, About=remark, People=PEOPLE, Codes=CODES, hidden=["Old"])
-    frame = read_table(raw, "people.xlsx")
-    assert list(frame.columns) == ["name", "age"]
-    assert frame.attrs["notes"] == ["the sheet 'People' was read, and not 'Codes'; to read another, put it first or "
-                                    "name it with sheet="]
-    assert read_table(raw, "people.xlsx", sheet="Old").what.tolist() == ["female"]
+    table = load_table(raw, "people.xlsx")
+    assert list(table.frame.columns) == ["name", "age"] and not table.column_notes
+    assert list(table.notes) == ["the sheet 'People' was read, and not 'Codes'; to read another, put it first or "
+                                 "name it with sheet="]
+    assert load_table(raw, "people.xlsx", sheet="Old").frame.what.tolist() == ["female"]
     with pytest.raises(fl.BadInput, match="sheet = 'people' is not in people.xlsx; its sheets are Old, About, People"):
-        read_table(raw, "people.xlsx", sheet="people")
+        load_table(raw, "people.xlsx", sheet="people")
     with pytest.raises(fl.BadInput, match="sheet = 'A' is given, but people.csv is not a workbook"):
-        read_table(CSV, "people.csv", sheet="A")
+        load_table(CSV, "people.csv", sheet="A")
 
 
 def test_a_task_of_a_sheet(tmp_path):
@@ -179,7 +179,7 @@ def test_a_task_of_a_sheet(tmp_path):
     ids="empty cut cut-xls word".split())
 def test_no_workbook(raw, said):
     with pytest.raises(fl.BadInput, match=f"^people.xlsx {said}"):
-        read_table(raw, "people.xlsx")
+        load_table(raw, "people.xlsx")
 
 
 # --- zip and gz -----------------------------------------------------------------------------------------------------
@@ -187,8 +187,8 @@ def test_no_workbook(raw, said):
 def test_one_table_among_other_files():
     raw = folder_of({"data/": "", "__MACOSX/data/._people.csv": "x", "data/.DS_Store": "x", "LICENCE.txt": "free",
                      "data/People.CSV": CSV})
-    assert read_table(raw, "all.zip").age.tolist() == [36, 41]
-    assert read_table(folder_of({"people": CSV}), "all.zip").age.tolist() == [36, 41]
+    assert load_table(raw, "all.zip").frame.age.tolist() == [36, 41]
+    assert load_table(folder_of({"people": CSV}), "all.zip").frame.age.tolist() == [36, 41]
 
 
 def with_password(raw):
@@ -207,7 +207,7 @@ def with_password(raw):
     (gzip.compress(b"a\0b"), "is not a text file")], ids="two none password cut-gz cut-zip binary".split())
 def test_packed_files_that_are_refused(raw, said):
     with pytest.raises(fl.BadInput, match=f"^all.zip {said}"):
-        read_table(raw, "all.zip")
+        load_table(raw, "all.zip")
 
 
 @pytest.mark.parametrize("raw", [
@@ -216,4 +216,4 @@ def test_packed_files_that_are_refused(raw, said):
 def test_what_is_too_large_is_refused(monkeypatch, raw):
     monkeypatch.setattr(unpack_table, "UNPACKED", 2000)
     with pytest.raises(fl.BadInput, match="^all.zip unpacks to more than 2e-06 GB; unpack it"):
-        read_table(raw, "all.zip")
+        load_table(raw, "all.zip")

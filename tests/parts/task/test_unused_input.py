@@ -7,7 +7,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.parts.task.arrays import rows_of, schema_of
 from fedlab_widgets.readers.tables import table_schema
-from fedlab_widgets.readers.tables.read_table import read_table
+from fedlab_widgets.readers.tables.read_table import load_table
 
 ROWS = [[i, "ab"[i % 2], i / 4] for i in range(12)]
 
@@ -21,20 +21,20 @@ def test_double_colons_and_closing_semicolons(between, ends, header, newline, tm
     lines = [between.join(map(str, row)) + ends[i % len(ends)] for i, row in enumerate(header + ROWS)]
     (path := tmp_path / "raw.dat").write_bytes(newline.join(lines).encode())
     names = None if header else ["x", "y", "z"]
-    assert read_table(path, names=names).to_numpy().tolist() == ROWS
+    assert load_table(path, names=names).frame.to_numpy().tolist() == ROWS
     task = fl.from_file(path, "y", names=names)
     again = table_schema.features(table_schema.read(path, schema_of(task)), schema_of(task))
     assert (again == rows_of(task)["x"]).all()
 
 
 def test_names_decide_between_tabs_and_any_blanks():
-    assert read_table(b"1 2\t3\n4 5\t6\n", names=list("xyz")).to_numpy().tolist() == [[1, 2, 3], [4, 5, 6]]
+    assert load_table(b"1 2\t3\n4 5\t6\n", names=list("xyz")).frame.to_numpy().tolist() == [[1, 2, 3], [4, 5, 6]]
 
 
 def test_rows_that_share_a_line_or_have_a_comma_before_the_semicolon():
     lines = [",".join(map(str, row)) + ";\n" for row in ROWS * 3]
     lines[5], lines[9], lines[10] = lines[5].replace(";", ",;"), lines[9].strip(), lines[10].strip()
-    assert read_table("".join(lines).encode(), names=list("xyz")).to_numpy().tolist() == ROWS * 3
+    assert load_table("".join(lines).encode(), names=list("xyz")).frame.to_numpy().tolist() == ROWS * 3
 
 
 @pytest.mark.parametrize("text, columns", [
@@ -45,7 +45,7 @@ def test_rows_that_share_a_line_or_have_a_comma_before_the_semicolon():
     ("text\na;b\n" + "c\n" * 12, {"text": ["a;b", *"c" * 12]}),
     ('my text\n"yes, now"\n"no, later"\n', {"my text": ["yes, now", "no, later"]})])
 def test_signs_that_do_not_separate_cells(text, columns):
-    assert read_table(text.encode()).dropna(axis=1).to_dict("list") == columns
+    assert load_table(text.encode()).frame.dropna(axis=1).to_dict("list") == columns
 
 
 def test_what_is_not_used_is_named(tmp_path):
