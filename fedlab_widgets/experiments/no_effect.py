@@ -51,11 +51,11 @@ def idle_slots(e: Experiment) -> tuple[str, ...]:
 
 def inactive_fields(e: Experiment) -> Iterator[tuple[UnusedSetting, bool]]:
     """Yield each field that the other settings make irrelevant, and whether the user has set it nevertheless."""
-    for slot in idle_slots(e):
+    idle = idle_slots(e)
+    poisons_data = e.attack and implements(e.attack, "poison")
+    for slot in (*idle, "attack") if idle and not poisons_data else idle:
         unused = _unused(e, "", slot, "on a baseline that sends no updates", "choose another method")
         yield unused, getattr(e, slot) != type(e).model_fields[slot].default
-    if idle_slots(e) and e.attack and not implements(e.attack, "poison"):
-        yield _unused(e, "", "attack", "on a baseline that sends no updates", "choose another method"), True
     if e.evaluate.patience is None:
         yield _needing(e.evaluate, "evaluate", "min_delta", "evaluate.patience")
     if e.adaptation_steps is None:

@@ -65,7 +65,7 @@ def test_every_recipe_has_a_stored_result_and_other_settings_have_none(monkeypat
 @pytest.mark.slow
 def test_a_scenario_is_a_demonstration_of_its_two_runs():
     for entry in featured():
-        assert demonstration_of(entry).runs == [*experiments_of(entry)], entry.name
+        assert [*map(dict, demonstration_of(entry).runs)] == [*map(dict, experiments_of(entry))], entry.name
 
 
 def test_a_part_without_a_scenario_borrows_a_demonstration_in_which_it_differs():

@@ -64,7 +64,7 @@ def test_conditions_stay_without_a_warning(conditions, tmp_path):
     e = BASE.changed(**conditions)
     with warnings.catch_warnings(action="error"):
         grid = Grid.of(e, {"method": ["fedavg", "fedadam"]}, out=tmp_path)
-    assert [*grid.cells.values()] == [e, e.changed(name="fedadam", server=fl.recipe("fedadam").server)]
+    assert [*grid.cells.values()] == [e, e.changed(method="fedadam")]
     assert grid.found([]).private == (conditions is DP or "private_sgd" in e.to_json())
 
 

@@ -7,6 +7,7 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.spec.auto import as_written
 from fedlab_widgets.experiments.methods.recipes import is_method
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.studies.sweep import Grid
@@ -73,7 +74,7 @@ def swept(methods, out, **options):
 def test_a_row_is_fedavg_with_the_users_changes(value, changes, name):
     for base in (BASE, BASE.changed(method=fl.FedAvgM(encode=fl.TopK()))):
         ((called,), cell), = grid([value], base).cells.items()
-        assert cell.changed(name="fedavg") == BASE.changed(**changes)
+        assert as_written(cell.changed(name="fedavg")) == as_written(BASE.changed(**changes))
         assert called == (name or called) and called not in ("FedAvg", "FedProx") and cell.name not in BOOK
 
 

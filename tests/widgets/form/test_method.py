@@ -74,7 +74,7 @@ def test_a_defence_keeps_the_current_attack(name):
 
 
 def test_a_defence_is_tried_in_the_setting_of_the_attack():
-    expected = fl.recipe("alie").changed(name="krum", aggregate=fl.recipe("krum").aggregate)
+    expected = fl.recipe("alie").changed(name="krum", method="krum")
     assert picked(None, "alie", "krum") == picked(None, "alie", "bulyan", "krum") == expected
     assert picked(None, "alie", "krum", "fedavg") == fl.recipe("alie").changed(method=fl.FedAvg())
     assert picked(ONE_ATTACKER, "backdoor").attack == fl.Backdoor()
