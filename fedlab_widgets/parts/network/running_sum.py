@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import reduce
+from operator import add
 from typing import TYPE_CHECKING, Any
 
 from torch import Tensor
@@ -32,12 +34,7 @@ class RunningSum:
     @property
     def total(self) -> Any:
         """The sum of all; None where nobody came. A node adds up its own before anything travels."""
-        if len(self._sums) < 2:
-            return next(iter(self._sums.values()), None)
         nodes: dict[int, Any] = {}
         for (node, _), some in sorted(self._sums.items(), key=lambda item: item[0]):
             nodes[node] = nodes[node] + some if node in nodes else some
-        first, *others = nodes.values()
-        for some in others:
-            first = first + some
-        return first
+        return reduce(add, nodes.values()) if nodes else None
