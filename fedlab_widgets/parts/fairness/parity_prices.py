@@ -17,7 +17,7 @@ from ...core.world import World
 from ..shared_scenarios import group_fairness
 from . import noisy_counts
 from .base import Fairness, message_kinds
-from .linear_penalty import PRICES, bounded, linear_penalty, moved_prices, price_reply
+from .linear_penalty import PRICES, bounded, linear_penalty, moved_prices
 from .statistic import Statistic
 
 if TYPE_CHECKING:
@@ -75,8 +75,8 @@ class ParityPrices(Fairness):
         return PartState(shared={PRICES: torch.zeros(self.tells(world), dtype=torch.float64)})
 
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: PartState) -> ServerReply:
-        prices = moved_prices(world, answers, mine, self.step)
-        return price_reply(bounded(prices, self.bound), answers)
+        prices = bounded(moved_prices(world, answers, mine, self.step), self.bound)
+        return ServerReply(prices.to(answers).expand(len(answers), -1), memory=PartState(shared={PRICES: prices}))
 
     def _replies_with_prices(self, world: World) -> bool:
         return True

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from pydantic import Field
@@ -67,13 +67,24 @@ class QFFL(ClientLoss):
         return shares * losses.clamp(min=1e-10) ** self.q, mine
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
-        if privacy_unit(e) == "sample":
-            yield Stage(Point.AGGREGATE, self._divide, StageOrder.FIRST)
-        else:
-            yield from damping_stages(lambda ctx: self.damping(ctx.scratch["answers"][:, 0]))
+        if privacy_unit(e) != "sample":
+            # The losses behind the damping are side messages, which are checked against privacy claims themselves.
+            yield Stage(Point.CONTRIBUTION, self._measure, StageOrder.OBSERVE, dp_safe=True)
+        yield Stage(Point.AGGREGATE, self._divide, StageOrder.FIRST)
+
+    def _measure(self, updates: Tensor, ctx: RoundContext) -> Tensor:
+        """The divisor is 1 + the weighted mean of damping * |update|^2 / lr."""
+        e, width = ctx.plan.experiment, ctx.plan.meant.blocks[0].width
+        # A schedule may end at a rate of 0, where there is no update to damp.
+        if lr := e.local.rate(ctx.round, e.rounds):
+            norms = double(updates[:, :width]).square().sum(1).cpu()
+            terms = self.damping(ctx.scratch["answers"][:, 0])[ctx.span] * norms / lr
+            ctx.scratch["divisor"] = ctx.scratch.get("divisor", 1.0) + float(ctx.weights @ terms)
+        return updates
 
     def _divide(self, blocks: dict[str, Tensor], ctx: RoundContext) -> dict[str, Tensor]:
-        return blocks | {"update": blocks["update"] / (1 + self.q)}
+        divisor = 1 + self.q if privacy_unit(ctx.plan.experiment) == "sample" else ctx.scratch.get("divisor", 1.0)
+        return blocks | {"update": blocks["update"] / divisor}
 
     def damping(self, losses: Tensor) -> Tensor:
         """The coefficient [C] of each client's squared update norm in the estimate of the Lipschitz constant."""
@@ -89,22 +100,3 @@ class QFFL(ClientLoss):
     def private_phrase(self) -> str:
         return (f"clients were weighted by their loss to the power of {self.q:g}, and the server step was divided by "
                 f"{1 + self.q:g} (following q-FFL, Li et al., 2020a)")
-
-
-def damping_stages(damping: Callable[[RoundContext], Tensor]) -> Iterator[Stage]:
-    """Divide the aggregated update by 1 + the weighted mean of damping * |update|^2 / lr, for a damping [C]."""
-    def measure(updates: Tensor, ctx: RoundContext) -> Tensor:
-        e, width = ctx.plan.experiment, ctx.plan.meant.blocks[0].width
-        # A schedule may end at a rate of 0, where there is no update to damp.
-        if lr := e.local.rate(ctx.round, e.rounds):
-            norms = double(updates[:, :width]).square().sum(1).cpu()
-            terms = damping(ctx)[ctx.span] * norms / lr
-            ctx.scratch["divisor"] = ctx.scratch.get("divisor", 1.0) + float(ctx.weights @ terms)
-        return updates
-
-    def divide(blocks: dict[str, Tensor], ctx: RoundContext) -> dict[str, Tensor]:
-        return blocks | {"update": blocks["update"] / ctx.scratch.get("divisor", 1.0)}
-
-    # The losses behind the damping are side messages, which are checked against privacy claims themselves.
-    yield Stage(Point.CONTRIBUTION, measure, StageOrder.OBSERVE, dp_safe=True)
-    yield Stage(Point.AGGREGATE, divide, StageOrder.FIRST)
