@@ -230,7 +230,11 @@ class Arrays(Supervised):
 
     def site_sizes(self, in_persons: bool = False) -> torch.Tensor:
         """For simulated sites, as `SiteTables.site_sizes`."""
-        return simulated_sites.site_sizes(rows_of(self), in_persons)
+        rows = rows_of(self)
+        units = rows["ids"] if in_persons else np.arange(len(rows["y"]))
+        sets = ~rows["held_out"] & ~rows["test"], rows["held_out"], rows["test"]
+        sites = [rows["client"] == site for site in range(rows["client"].max() + 1)]
+        return torch.tensor([[len(np.unique(units[each & site])) for site in sites] for each in sets])
 
     def problems_with_data(self, plan):
         yield from super().problems_with_data(plan)

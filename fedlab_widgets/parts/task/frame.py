@@ -324,8 +324,6 @@ def from_table(
 
 
 def _table_of(frame: Any, test: Any = None, as_earlier: bool = False, validation: Any = None, **joining: Any) -> Table:
-    if isinstance(frame, Table):
-        return frame
     if joining.get("join") and not isinstance(frame, (Mapping, list, tuple)):
         frame = [frame]
     if not isinstance(frame, (Mapping, list, tuple)) or not frame:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
+from ...readers import splits
 from .arrays import Arrays
 
 Task = TypeVar("Task", bound=Arrays)
@@ -24,12 +25,7 @@ _ORIGINS: dict[tuple[str, str], Origin] = {}   # holds no task, which would keep
 
 def read_from(task: Task, *sources: Any) -> Task:
     """Note the sources of a task, and return it. Each is a path, a collection of paths, or something else to ignore."""
-    found: list[Any] = []
-    for source in sources:
-        if isinstance(source, Mapping):
-            found += source.values()
-        else:
-            found += source if isinstance(source, (list, tuple)) else [source]
+    found = [each for source in sources for each in splits.entries(source)]
     _ORIGINS[task.sha256, task.made_by] = Origin(dict(task), _by_name(found))
     return task
 

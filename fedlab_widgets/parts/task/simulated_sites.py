@@ -2,24 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any
-
-import numpy as np
-import torch
-from torch import Tensor
 
 from ...core.spec.problem import Problem
 from ..partition.natural import Natural
 from .noisy_evaluation import noise_problems
-
-
-def site_sizes(rows: Mapping[str, np.ndarray], in_persons: bool) -> Tensor:
-    """As `SiteTables.site_sizes`."""
-    units = rows["ids"] if in_persons else np.arange(len(rows["y"]))
-    sets = ~rows["held_out"] & ~rows["test"], rows["held_out"], rows["test"]
-    sites = [rows["client"] == site for site in range(rows["client"].max() + 1)]
-    return torch.tensor([[len(np.unique(units[each & site])) for site in sites] for each in sets])
 
 
 def preview_problems(plan: Any) -> Iterator[Problem]:

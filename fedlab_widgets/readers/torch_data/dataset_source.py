@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import threading
 from bisect import bisect_right
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
@@ -45,7 +45,8 @@ class DatasetSource:
 
     def read(self, indices: np.ndarray) -> tuple[Tensor | Inputs, Tensor]:
         x, y = self.format.split(self.batch(indices))
-        if self.collate_of(indices[0]) is not self.default_collate:   # it may return the dataset's own tensors
+        reader = self.readers[bisect_right(self._bounds, int(indices[0])) - 1]
+        if reader.collate:   # it may return the dataset's own tensors
             x, y = map_tensors(torch.clone, x), y.clone()
         return x, y
 
@@ -69,9 +70,6 @@ class DatasetSource:
 
     def as_batch(self, x: Any, y: Tensor) -> Any:
         return self.format.join(x, y)
-
-    def collate_of(self, index: int) -> Callable:
-        return self.readers[bisect_right(self._bounds, int(index)) - 1].collate or self.default_collate
 
     def batches(self, indices: np.ndarray, device: torch.device | None = None) -> list[np.ndarray]:
         """Positions in `indices`, in order, in batches of about equal size that share a collate function."""
