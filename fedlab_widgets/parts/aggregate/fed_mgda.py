@@ -1,4 +1,4 @@
-from typing import Any
+from typing import Any, ClassVar
 
 import numpy as np
 import torch
@@ -30,16 +30,13 @@ class FedMGDA(Aggregate):
     tag = "averages"
     fair_between = "clients"
     heeds_lengths = True
+    equal_weights: ClassVar[bool] = False
 
     epsilon: float = Field(0.3, ge=0, le=1,
                            description="maximum deviation of a client's weight from its fraction of the samples")
 
     def weigh(self, sizes: Tensor) -> Tensor:
         return sizes.to(torch.float64)
-
-    @property
-    def equal_weights(self) -> bool:
-        return False
 
     def finish(self, total: Any, weights: Tensor, expected: float) -> Tensor:
         x = row_math.gathered(total)

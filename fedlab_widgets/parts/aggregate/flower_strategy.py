@@ -6,7 +6,7 @@ import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, ClassVar
 
 import numpy as np
 import torch
@@ -59,10 +59,7 @@ class FlowerStrategy(FlowerObject, Aggregate):
 
     tag = "averages"
     heeds_lengths = True   # unknown, so assumed
-
-    @property
-    def equal_weights(self) -> bool:
-        return False
+    equal_weights: ClassVar[bool] = False
 
     def weigh(self, sizes: Tensor) -> Tensor:
         return sizes.double()

@@ -1,5 +1,4 @@
-from collections.abc import Iterable
-from typing import Any, ClassVar
+from typing import ClassVar
 
 from pydantic import Field
 from torch import Tensor
@@ -43,14 +42,9 @@ class MeanAroundMedian(Aggregate):
 
         return row_math.by_column(rows, closest)
 
-    def warning(self, count: int) -> str | None:
-        return byzantine_tolerance.small(self, count)
-
-    def problems_with_data(self, plan: Any) -> Iterable[str]:
-        return byzantine_tolerance.lacking(self, plan)
-
-    def remarks(self, plan: Any) -> Iterable[str]:
-        return byzantine_tolerance.exceeded(self, plan)
+    warning: ClassVar = byzantine_tolerance.small
+    problems_with_data: ClassVar = byzantine_tolerance.lacking
+    remarks: ClassVar = byzantine_tolerance.exceeded
 
     def phrase(self) -> str:
         return (f"the server averaged each coordinate without the {self.f:,} values furthest from its median (mean "

@@ -1,5 +1,4 @@
-from collections.abc import Iterator
-from typing import Any
+from typing import ClassVar
 
 import torch
 from pydantic import Field
@@ -53,8 +52,7 @@ class AFL(ClientLoss):
         factor = torch.where(shares > 0, due / shares, mine.own["factor"][:, 0])
         return due, PartState({"factor": factor[:, None]})
 
-    def remarks(self, plan: Any) -> Iterator[str]:
-        yield from single_client(self, plan)
+    remarks: ClassVar = single_client
 
     def private_variant(self, unit: str) -> str:
         return Note("under DP-SGD, AFL's weights decay towards their initial values")

@@ -103,8 +103,7 @@ class FairWeights(Fairness):
         (gap, right), (own, own_right) = read(everybody), read(tables)
         return (gap - own).abs().where((gap - own).isfinite(), (right - own_right).abs()).nan_to_num(0.0)
 
-    def remarks(self, plan):
-        yield from single_client(self, plan)
+    remarks = single_client
 
     def phrase(self):
         return (f"clients whose {self.gap} gap was closer to the global one received more aggregation weight, with "

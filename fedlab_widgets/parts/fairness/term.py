@@ -1,5 +1,4 @@
-from collections.abc import Iterator
-from typing import Any
+from typing import ClassVar
 
 from pydantic import Field
 from torch import Tensor
@@ -36,8 +35,7 @@ class TERM(ClientLoss):
     def due(self, losses: Tensor, shares: Tensor, mine: PartState) -> tuple[Tensor, PartState]:
         return (self.t * losses + shares.log()).softmax(0), mine   # in logarithms: e^(t F) itself may overflow
 
-    def remarks(self, plan: Any) -> Iterator[str]:
-        yield from single_client(self, plan)
+    remarks: ClassVar = single_client
 
     def phrase(self) -> str:
         return f"each client's aggregation weight was multiplied by e^({self.t:g} loss) (TERM, Li et al., 2021d)"

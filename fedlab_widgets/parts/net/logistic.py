@@ -1,3 +1,5 @@
+from typing import ClassVar
+
 from pydantic import Field
 from torch import nn
 
@@ -17,12 +19,9 @@ class Logistic(Net):
     """
 
     label = "Logistic regression"
+    _is_dense: ClassVar[bool] = True
 
     single_logit: bool = Field(False, description="for two classes: one output instead of two")
-
-    @property
-    def _is_dense(self) -> bool:
-        return True
 
     def build(self, inputs, outputs):
         if self.single_logit and outputs > 2:

@@ -1,5 +1,5 @@
 from itertools import pairwise
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 from pydantic import Field
 from torch import nn
@@ -19,13 +19,10 @@ class MLP(Net):
     """
 
     label = "MLP"
+    _is_dense: ClassVar[bool] = True
 
     hidden: tuple[Annotated[int, Field(ge=1, le=8192)], ...] = Field(
         (64,), min_length=1, max_length=8, description="width of each hidden layer")
-
-    @property
-    def _is_dense(self) -> bool:
-        return True
 
     def build(self, inputs, outputs):
         widths = (inputs.numel(), *self.hidden)

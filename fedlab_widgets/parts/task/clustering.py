@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, ClassVar
 
 from torch import Tensor
 
@@ -16,10 +16,7 @@ class Clustering(Task):
 
     name = "clustering"
     apart = True
-
-    @property
-    def needs_whole_batch(self) -> bool:
-        return True   # the loss cannot be computed from the prediction
+    needs_whole_batch: ClassVar[bool] = True   # the loss cannot be computed from the prediction
 
     def load(self) -> Data:
         raise NotImplementedError("the samples are those of the experiment's task")

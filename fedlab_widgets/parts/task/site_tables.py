@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from itertools import zip_longest
-from typing import Annotated, Any
+from typing import Annotated, Any, ClassVar
 
 import torch
 from pydantic import Field, NonNegativeInt
@@ -43,6 +43,7 @@ class SiteTables(Classification):
     """
 
     label = "Real sites"
+    names_clients: ClassVar[bool] = True
     at_sites = True
 
     title: str = Field("sites", max_length=255, description="name of the study")
@@ -115,10 +116,6 @@ class SiteTables(Classification):
     @property
     def by_cross_entropy(self) -> bool:
         return bool(self.labels)
-
-    @property
-    def names_clients(self) -> bool:
-        return True
 
     @property
     def favourable(self) -> int | None:

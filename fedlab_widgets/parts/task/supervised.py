@@ -39,6 +39,7 @@ class Supervised(Classification):
     """Settings and losses that `Arrays` and `Datasets` share. With the defaults it is plain classification."""
 
     allows_extra_outputs: ClassVar[bool] = False   # whether a model may score more classes than the data have
+    _holds_user_data: ClassVar[bool] = True
 
     kind: Literal["classification", "regression", "multilabel", "segmentation", "other"] = Field(
         "classification", description="type of the targets")
@@ -143,10 +144,6 @@ class Supervised(Classification):
     @property
     def _own_loss_name(self) -> str:
         return self.functions.loss_name
-
-    @property
-    def _holds_user_data(self) -> bool:
-        return True
 
     @property
     def _has_persons(self) -> bool:

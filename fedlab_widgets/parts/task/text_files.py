@@ -46,6 +46,7 @@ class TextFiles(TextTask):
 
     label = "Your text files"
     _hub_fields = ("tokenizer",)
+    _holds_user_data: ClassVar[bool] = True
     earlier_defaults: ClassVar[dict[str, Any]] = {"reader": "0.5", "stratified": False}
 
     path: str = Field("", max_length=1000, description="a folder of text files, or a JSONL, CSV or Parquet file")
@@ -110,10 +111,6 @@ class TextFiles(TextTask):
     def _format(self) -> Format:
         names = tuple(name.strip() for name in self.column_names.split(",")) if self.column_names else None
         return Format(names=names, wanted=self._columns.named)
-
-    @property
-    def _holds_user_data(self) -> bool:
-        return True
 
     def external_files(self) -> dict[str, str]:
         """Fingerprints of what is read from outside the run folder; see `file_fingerprints`."""

@@ -62,6 +62,7 @@ class Austen(TextTask):
     """
 
     has_groups: ClassVar[bool] = True
+    _is_corpus: ClassVar[bool] = True
     label = "Jane Austen"
     _hub_fields = ("tokenizer",)
 
@@ -91,10 +92,6 @@ class Austen(TextTask):
     @property
     def models_language(self) -> bool:
         return bool(self.tokenizer) and self.common_tokens is None
-
-    @property
-    def _is_corpus(self) -> bool:
-        return True
 
     def external_files(self) -> dict[str, str]:
         """Fingerprints of what is read from outside the run folder; see `file_fingerprints`."""

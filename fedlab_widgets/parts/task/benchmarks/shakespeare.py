@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, ClassVar
 
 import numpy as np
 from pydantic import Field
@@ -37,13 +37,10 @@ class Shakespeare(Downloadable):
     repository = "flwrlabs/shakespeare"
     download_bytes = 500_000_000
     names_clients = True
+    _is_corpus: ClassVar[bool] = True
 
     roles: int | None = Field(None, ge=2, description="size of a fixed random sample of roles; empty means all")
     stride: int = Field(CONTEXT + 1, ge=1, le=1000, description="characters from one window to the next; LEAF uses 1")
-
-    @property
-    def _is_corpus(self) -> bool:
-        return True
 
     def prepare(self, progress: Progress, force: bool) -> Prepared:
         import pyarrow as pa
