@@ -51,11 +51,7 @@ def idle_slots(e: Experiment) -> tuple[str, ...]:
 
 def inactive_fields(e: Experiment) -> Iterator[tuple[UnusedSetting, bool]]:
     """Yield each field that the other settings make irrelevant, and whether the user has set it nevertheless."""
-    idle = idle_slots(e)
-    poisons_data = e.attack and implements(e.attack, "poison")
-    for slot in (*idle, "attack") if idle and not poisons_data else idle:
-        unused = _unused(e, "", slot, "on a baseline that sends no updates", "choose another method")
-        yield unused, getattr(e, slot) != type(e).model_fields[slot].default
+    yield from _unused_by_baseline(e)
     if e.evaluate.patience is None:
         yield _needing(e.evaluate, "evaluate", "min_delta", "evaluate.patience")
     if e.adaptation_steps is None:
@@ -70,6 +66,16 @@ def inactive_fields(e: Experiment) -> Iterator[tuple[UnusedSetting, bool]]:
                 fix = f"see help({part._title}) for when it applies"
                 is_set = getattr(part, name) not in (neutral, type(part).model_fields[name].default)
                 yield _unused(part, path, name, "with the other settings", fix), is_set
+
+
+def _unused_by_baseline(e: Experiment) -> Iterator[tuple[UnusedSetting, bool]]:
+    idle, reason = idle_slots(e), "on a baseline that sends no updates"
+    for slot in idle:
+        is_set = getattr(e, slot) != type(e).model_fields[slot].default
+        yield _unused(e, "", slot, reason, "choose another method"), is_set
+    poisons_data = e.attack is not None and implements(e.attack, "poison")  # a swap keeps such an attack
+    if idle and (e.distribute.pools or not poisons_data):
+        yield _unused(e, "", "attack", reason, "choose another method"), e.attack is not None and not poisons_data
 
 
 def _needing(spec: Spec, path: str, name: str, switch: str) -> tuple[UnusedSetting, bool]:

@@ -74,7 +74,7 @@ class Section:
             for node in self.nodes:
                 node.show(e.name if node.path == "method" else value_at(e, node.path))
                 node.mark(waits)
-                if node.path in ON_UPDATES:   # a baseline sends none
+                if node.path in (*ON_UPDATES, "attack"):   # a baseline sends none
                     node.lock(self.host.locked or node.path in self.host.hidden)
         # A line of one setting is there because the user has asked to see it.
         self.inside.children = boxes_of(self.host, self.nodes) or [node.box for node in self.nodes]

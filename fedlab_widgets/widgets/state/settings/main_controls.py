@@ -91,7 +91,8 @@ def controls(e: Experiment, clients: int | None) -> dict[str, Control]:
         "fairness": Control("menu", "+".join(part.name for part in mitigations), "fairness",
                             " + ".join(field_texts.title(part) for part in mitigations) or field_texts.title(None)),
         **_privacy(e, private_at, private), "epsilon": _epsilon(private_at, private),
-        "attack": _menu("attack", e.attack), "epochs": _epochs(_optimiser(e)),
+        "attack": _menu("" if e.distribute.pools and not e.attack else "attack", e.attack),
+        "epochs": _epochs(_optimiser(e)),
         "encode": _compression(e.encode, is_baseline),
         "malicious": Control("number", _percent(share), "attack.malicious", unit="%")} | _built_in_privacy(e, private)
 
