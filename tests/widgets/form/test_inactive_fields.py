@@ -82,6 +82,13 @@ def test_a_value_that_was_typed_in_vain_is_shown_and_refused():
     assert [problem.paths for problem in form.settings.verdict.problems] == [("schedule.sampler.m",)]
 
 
+def test_the_way_back_from_another_schedule_keeps_the_federation():
+    form = form_of(START.changed(local=fl.PrivateSGD()))
+    for schedule in ("buffered_async", "synchronous"):
+        enter(form.field("schedule"), schedule)
+    assert form.settings.experiment.distribute == START.distribute
+
+
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 6))])
 def test_no_walk_through_the_choices_ends_in_a_refusal(seed):
     form, rng, steps = form_of(START), random.Random(seed), []

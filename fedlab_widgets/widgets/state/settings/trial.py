@@ -77,6 +77,9 @@ def beside(now: Experiment, changes: Changes, fixed: Mapping[str, Any]) -> tuple
     def fits(changes: Changes) -> bool:
         return tried(now, changes, fixed)[0] is not None
 
+    # What a schedule has brought leaves with it. A recipe's might end the federation.
+    if "distribute" not in changes and fits(broadcast := {**changes, "distribute": USUAL.distribute}):
+        return ("distribute",), broadcast
     seen = []
     books: list[Experiment] = []
     for extended in (False, True):  # a part without a recipe fits where one that extends it does
