@@ -11,7 +11,9 @@ from ....core.spec.part import catalogue
 from ....engine.build_world import rows_of
 from ....experiments.automatic import resolve
 from ....experiments.changes import OPTIMISER
+from ....experiments.editing import METHOD, METHOD_SLOTS
 from ....experiments.experiment import Experiment
+from ....experiments.methods.swap import separate
 from ....experiments.paths import has_path, owner_at
 from ....experiments.recipes import BOOK
 from ....experiments.supplied import supplied_in
@@ -83,9 +85,10 @@ def _method_for(e: Experiment) -> dict[str, Any]:
     clusters = getattr(e.task, "lacks_targets", False) and not e.net.own_task
     if ranks == hasattr(e.local, "item_scores") and not clusters or supplied_in(e.net) or supplied_in(e.local):
         return {}
-    method = BOOK["federated-mf" if ranks else "k-means"].experiment if ranks or clusters else USUAL
+    recipe = BOOK["federated-mf" if ranks else "k-means"].experiment if ranks or clusters else USUAL
     kept = ("task", "partition", "network", "seed", "precision", "deterministic")
-    return {slot: value for slot, value in method if slot not in kept}
+    setting = {slot: value for slot, value in separate(recipe)[1] if slot not in kept}
+    return setting | dict.fromkeys(METHOD_SLOTS) | {METHOD: recipe.method}
 
 
 def renamed(e: Experiment) -> dict:
