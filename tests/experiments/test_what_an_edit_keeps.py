@@ -262,6 +262,13 @@ def test_a_request_and_the_lab_know_what_a_baseline_has_omitted():
     assert without == PLAIN
 
 
+def test_data_that_bring_a_method_keep_the_privacy():
+    for slot, part in (("privatise", fl.CentralDP()), ("encode", fl.SecureAggregation())):
+        e = by_menu(PLAIN.changed(**{slot: part}), "task", "web_visits")
+        assert (e.task, getattr(e, slot)) == (fl.WebVisits(), part)
+    assert outcome(by_menu, PRIVATE, "task", "web_visits") is None
+
+
 def test_privacy_that_is_typed_beside_a_baseline_is_refused():
     typed = {"method": fl.Centralised(), "privatise": fl.LocalDP()}
     assert outcome(fl.Experiment, **typed) is None

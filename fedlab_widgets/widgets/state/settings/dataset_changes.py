@@ -86,9 +86,11 @@ def _method_for(e: Experiment) -> dict[str, Any]:
     if ranks == hasattr(e.local, "item_scores") and not clusters or supplied_in(e.net) or supplied_in(e.local):
         return {}
     recipe = BOOK["federated-mf" if ranks else "k-means"].experiment if ranks or clusters else USUAL
-    kept = ("task", "partition", "network", "seed", "precision", "deterministic")
-    setting = {slot: value for slot, value in separate(recipe)[1] if slot not in kept}
-    return setting | dict.fromkeys(METHOD_SLOTS) | {METHOD: recipe.method}
+    kept = {"task", "partition", "network", "privatise", "seed", "precision", "deterministic"}
+    if e.encode.sums:
+        kept.add("encode")
+    setting = dict(separate(recipe)[1]) | dict.fromkeys(METHOD_SLOTS)
+    return {slot: value for slot, value in setting.items() if slot not in kept} | {METHOD: recipe.method}
 
 
 def renamed(e: Experiment) -> dict:
