@@ -74,7 +74,7 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, styl
     full.others = others.map((run) => {
       const [[other, [bytes]]] = recording(run, 1), step = width + 4 * other.run.lines, n = other.run.criterion === full.run.criterion ? other.n : 0;
       for (let i = 0; i < n; i++) rows.push(bytes.subarray(i * step, i * step + width));
-      return { ...other.run, ...chip(run), n };
+      return { ...other.run, ...chip(run), n, headlines: n ? other.say.headlines : [] };
     });
     buffers[1] = new Uint8Array((full.ghosts = rows.length) * width);
     rows.forEach((row, i) => buffers[1].set(row, i * width));

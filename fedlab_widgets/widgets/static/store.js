@@ -61,6 +61,9 @@ function action(content, click, attributes = {}) {
   return button;
 }
 
+// entries: [value, text]. A menu shows no empty group.
+const optionGroup = (label, entries) => (entries.length ? tag("optgroup", { label }, ...entries.map(([value, text]) => new Option(text, value))) : "");
+
 // A function that fills `node` with make(state) when the state has changed. The focus stays on the control with the same
 // data-key or, if that has gone, in the node: else the next key would go to the notebook.
 function redrawn(node, make) {

@@ -2,9 +2,9 @@
 
 function palette(root) {
   const css = getComputedStyle(root), of = (name) => css.getPropertyValue(`--flb-${name}`).trim();
-  const names = ["fg", "soft", "card", "grid", "blue", "sky", "orange", "green", "vermillion", "purple"];
+  const names = ["fg", "soft", "card", "grid", "blue", "sky", "orange", "green", "vermillion", "purple", "grey", ...ATOMS];
   const p = Object.fromEntries(names.map((name) => [name, of(name)]));
-  p.hatch = { redundant: hatch(p.orange, "rise"), unique: hatch(p.blue, "full"), masked: hatch(p.purple, "dots") };
+  p.hatch = { redundant: hatch(p.redundant, "rise"), unique: hatch(p.unique, "full"), masked: hatch(p.masked, "dots") };
   return p;
 }
 
@@ -103,10 +103,10 @@ function edge(u, g, xs, low, high, colour) {
 const level = (u, g, y, colour) => line(u, g, [u.scales.x.min, u.scales.x.max], [y, y], colour, 1, [7, 4]);
 const fontOf = (r) => `500 ${11 * zoom * r}px system-ui, sans-serif`;
 
-// A run keeps its colour, in the order of drawing/chart.py. The selected one is solid, and every other has a dash pattern.
-const RUN_LINES = [["blue", 5, 4], ["vermillion", 7, 3], ["green", 2, 3], ["purple", 9, 3, 2, 3], ["orange", 4, 2], ["sky", 12, 2]];
-const leadOf = ({ style }) => ({ colour: RUN_LINES[style][0], width: 2.5 });
-const lineOf = ({ style }) => ({ colour: RUN_LINES[style][0], width: 1.8, dash: RUN_LINES[style].slice(1) });
+// The selected run is blue, and its reference grey. Further runs differ by dashes too, and leave warm colours to the kinds of disparity.
+const LEAD = { colour: "blue", width: 2.5 }, REFERENCE = { colour: "grey", width: 1.8, dash: [5, 4] };
+const RUN_LINES = [["green", 7, 3], ["purple", 2, 3], ["sky", 9, 3, 2, 3], ["green", 2, 3], ["purple", 12, 2], ["sky", 4, 2]];
+const lineOf = ({ style }, isReference) => (isReference ? REFERENCE : { colour: RUN_LINES[style][0], width: 1.8, dash: RUN_LINES[style].slice(1) });
 
 function swatch({ colour, width, dash = [], pattern = "", marker, hollow }) {
   const paint = `var(--flb-${colour})`;

@@ -14,10 +14,7 @@ async function saveCard(card, title, background) {
   for (const mark of card.querySelectorAll(".flb-legend svg")) {
     if (mark.getClientRects().length) place(await pictureOf(mark), mark.getBoundingClientRect());
   }
-  for (const part of parts) {
-    const past = part.matches(".flb-value") ? part.getBoundingClientRect().right - right : 0;   // it stands above the table
-    writeWords(g, part, -Math.max(past, 0));
-  }
+  for (const part of parts) writeWords(g, part);
   tag("a", { href: image.toDataURL(), download: `${title.replace(/[^\p{L}\p{N}]+/gu, "_")}.png` }).click();
 }
 
@@ -31,7 +28,7 @@ async function pictureOf(svg) {
 }
 
 // Each word where the browser has put it.
-function writeWords(g, part, shift) {
+function writeWords(g, part) {
   const texts = document.createTreeWalker(part, NodeFilter.SHOW_TEXT), range = document.createRange();
   for (let text = texts.nextNode(); text; text = texts.nextNode()) {
     if (text.parentElement.closest(".flb-read")) continue;
@@ -41,7 +38,7 @@ function writeWords(g, part, shift) {
       range.setStart(text, index);
       range.setEnd(text, index + word.length);
       const [box] = range.getClientRects();
-      if (box) g.fillText(word, box.left + shift, box.top + box.height / 2 + 1);
+      if (box) g.fillText(word, box.left, box.top + box.height / 2 + 1);
     }
   }
 }

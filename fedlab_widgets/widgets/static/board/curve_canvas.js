@@ -1,9 +1,9 @@
 // Draws one of a card's plots against a varied control. studies/response/plots.py describes what it draws.
-// A series is [name, means, standard deviations, doubtful].
+// A series is [name, means, standard deviations, doubtful]. Without `labels`, it is a tile's small plot.
 
 // Curves differ in colour, dash pattern and marker.
 const MARKERS = ["M4 0A4 4 0 1 1 4 -.01Z", "M-3.6 -3.6H3.6V3.6H-3.6Z", "M0 -5L5 0L0 5L-5 0Z", "M0 -5L5 4H-5Z"];
-const curveLook = (k) => ({ ...(k ? lineOf : leadOf)({ style: k }), width: 2, marker: MARKERS[k] });
+const curveLook = (k) => ({ ...(k ? lineOf({ style: k - 1 }) : LEAD), width: 2, marker: MARKERS[k] });
 
 // The stretches of consecutive positions for which a test holds, so that no line bridges a gap.
 function stretches(items, test) {
@@ -13,16 +13,15 @@ function stretches(items, test) {
 }
 
 function makeCurveCanvas(place, env, labels) {
-  const { vary } = env;
-  const box = tag("div", { class: "flb-vary-canvas", tabindex: "0", role: "group", "aria-roledescription": translate("plot"),
-    "aria-describedby": labels.node.id, hidden: "" });
+  const { vary } = env, isSmall = !labels;
+  const box = tag("div", isSmall ? { class: "flb-spark", "aria-hidden": "true", hidden: "" } : { class: "flb-vary-canvas", tabindex: "0",
+    role: "group", "aria-roledescription": translate("plot"), "aria-describedby": labels.node.id, hidden: "" });
   const NOTHING = { key: "", title: translated("Main metric", "Disparity", "Communication")[place], series: [], unit: "" };
   let plot = NOTHING, u = null, shape = "";
 
   const state = () => vary.state, isJoined = () => Boolean(state().scale);
   const isRanking = () => !isJoined() && state().curves.length === 1;
   const inKilobytes = () => plot.unit === "MB" && range()[1] < 1;
-  const hasTicks = () => place === 2 || env.layout !== "columns" || !isSlanted();
   const isSlanted = () => 6.5 * zoom * Math.max(...state().values.map(({ length }) => length)) > (box.clientWidth - 50) / state().values.length;
   const xOf = (i, k) => state().places[i] + (isJoined() || plot.is_stacked ? 0 : 0.22 * (k - (state().curves.length - 1) / 2));
   const end = (mean, deviation, sign) => (plot.log_limits ? mean * (1 + deviation / mean) ** sign : mean + sign * deviation);
@@ -62,12 +61,12 @@ function makeCurveCanvas(place, env, labels) {
       if (!known(mean)) return;
       g.save();
       g.translate(u.valToPos(xs[i], "x", true), u.valToPos(mean, "y", true));
-      g.scale(zoom * dpr(), zoom * dpr());
+      g.scale(...Array(2).fill(zoom * dpr() * (isSmall ? 0.5 : 1)));
       Object.assign(g, { fillStyle: doubtful[i] ? env.colours.card : colour, strokeStyle: colour, lineWidth: 1.5 });
       g.fill(new Path2D(look.marker));
       g.stroke(new Path2D(look.marker));
       g.restore();
-      if (!isRanking() || place || u.bbox.width / means.length < 34 * zoom * dpr()) return;
+      if (!isRanking() || isSmall || u.bbox.width / means.length < 34 * zoom * dpr()) return;
       const y = u.valToPos(visibleEnds(series, 1)[i], "y", true) - 10 * zoom * dpr();
       words(g, plot.unit ? plain(mean, 1) : format(mean), u.valToPos(xs[i], "x", true), y, env.colours.fg, env.colours.card, "center");
     });
@@ -108,22 +107,23 @@ function makeCurveCanvas(place, env, labels) {
     });
     u.ctx.save();   // unclipped, since a marker may lie on the plot's edge
     if (!plot.is_stacked) plot.series.forEach((series, k) => drawCurve(u.ctx, series, k));
-    drawGaps(u.ctx);
+    if (!isSmall) drawGaps(u.ctx);
     u.ctx.restore();
-    labels.place(u);
+    labels?.place(u);
   }
 
-  const size = () => ({ width: Math.max(box.clientWidth, NARROWEST), height: Math.max(box.clientHeight, 60) });
-  const tickHeight = () => (!hasTicks() ? 6 : isSlanted() ? Math.min(16 + 3 * Math.max(...state().values.map(({ length }) => length)), 70) : 19) * zoom;
+  const size = () => (isSmall ? { width: box.clientWidth || 60, height: box.clientHeight || 24 }
+    : { width: Math.max(box.clientWidth, NARROWEST), height: Math.max(box.clientHeight, 60) });
+  const tickHeight = () => (isSlanted() ? Math.min(16 + 3 * Math.max(...state().values.map(({ length }) => length)), 70) : 19) * zoom;
   function options() {
-    const axis = { stroke: () => env.colours.soft, grid: { stroke: () => env.colours.grid, width: 1 }, gap: 4, ticks: { show: false },
+    const axis = { show: !isSmall, stroke: () => env.colours.soft, grid: { stroke: () => env.colours.grid, width: 1 }, gap: 4, ticks: { show: false },
       font: `${11 * zoom}px system-ui, sans-serif` };
-    const tick = (value) => (!hasTicks() ? "" : value.length > 19 && isSlanted() ? `${value.slice(0, 18)}…` : value);
-    return { ...size(), legend: { show: false }, cursor: { show: false }, padding: [(place || isJoined() ? 7 : 14) * zoom, 4, 0, 0], series: [{}, {}], hooks: { draw: [paint] },
+    const tick = (value) => (value.length > 19 && isSlanted() ? `${value.slice(0, 18)}…` : value);
+    return { ...size(), legend: { show: false }, cursor: { show: false }, padding: isSmall ? [3, 3, 3, 3] : [14 * zoom, 4, 0, 0], series: [{}, {}], hooks: { draw: [paint] },
       scales: { x: { time: false, range: () => [-0.5, state().places.at(-1) + 0.5] }, y: { range, distr: plot.log_limits ? 3 : 1 } },
       axes: [{ ...axis, grid: { show: false }, size: tickHeight, rotate: () => (isSlanted() ? 28 : 0), splits: () => state().places,
         values: () => state().values.map(tick) },
-      { ...axis, size: 44 * zoom, space: 22 * zoom, values: (_, ticks) => ticks.map((v) => (plot.series.length ? tickText(v) : "")),
+      { ...axis, size: 44 * zoom, space: 40 * zoom, values: (_, ticks) => ticks.map((v) => (plot.series.length ? tickText(v) : "")),
         ...(plot.log_limits && LOG_TICKS) }] };
   }
   function legend() {
@@ -133,13 +133,13 @@ function makeCurveCanvas(place, env, labels) {
     if (plot.is_stacked) {
       const parts = plot.series.slice(0, -1);
       return [...parts.map(([name, means], k) => entry(translate(name), ATOM_LOOKS[name], means[i], floor(k, i) + means[i] / 2,
-        { about: atomMeanings()[name][0], title: atomMeanings()[name][1] })).reverse(),
+        { title: atomMeanings()[name] })).reverse(),
       hasDoubt(parts) && entry(translate("could be chance"), { colour: "soft", pattern: "faded" })];
     }
     return [...plot.series.map(([name, means], k) => entry(isRanking() ? state().values[i] : name, curveLook(k), means[i], means[i],
       isUnmeasured(k) && { figure: translate("not measured") })),
       known(plot.constant) && entry(translate("constant"), { colour: "soft", width: 1, dash: [7, 4] }, plot.constant, plot.constant),
-      place === 0 && hasDoubt(plot.series) && entry(translate("no better than a constant"), { colour: "soft", width: 0, marker: MARKERS[0], hollow: true })];
+      hasDoubt(plot.series) && entry(translate("no better than a constant"), { colour: "soft", width: 0, marker: MARKERS[0], hollow: true })];
   }
   function seedNote() {
     const [fewest, most] = state().trained, n = fewest < most ? `${fewest}–${most}` : most;
@@ -152,10 +152,14 @@ function makeCurveCanvas(place, env, labels) {
   }
   function summary(chosen) {
     plot = chosen;
-    const leads = place === 0 || env.layout !== "columns";   // stacked plots share what the first one says
     const words = [plot.log_limits && translate("log scale"), plot.unit !== "%" && (inKilobytes() ? "kB" : translate(plot.unit)),
-      leads && state().text && translate("against {title}", state()), leads && state().scale === "log" && translate("log scale"), leads && seedNote()];
+      state().text && translate("against {title}", state()), state().scale === "log" && translate("log scale"), seedNote()];
     return ["", "", "", words.filter(Boolean).join(", ")];
+  }
+  // The last curve, or the total of the parts, at the slider's value.
+  function headline() {
+    const value = plot.series.at(-1)?.[1][vary.at], unit = known(value) && ["points", "bits"].includes(plot.unit) ? ` ${translate(plot.unit)}` : "";
+    return [plot.key && plot.title, format(value) + unit];
   }
   function table() {
     const cell = ([, means, deviations], i) => format(means[i]) + (known(deviations[i]) ? ` ± ${format(deviations[i])}` : "");
@@ -164,9 +168,8 @@ function makeCurveCanvas(place, env, labels) {
   }
   function draw(chosen) {
     plot = chosen;
-    box.ariaLabel = translate("{title}. The arrow keys choose a value, and Enter opens its run.", plot);
-    labels.fill(legend().filter(Boolean));
-    box.style.setProperty("--flb-ticks", `${tickHeight()}px`);
+    if (!isSmall) box.ariaLabel = translate("{title}. The arrow keys choose a value, and Enter opens its run.", plot);
+    labels?.fill(legend().filter(Boolean));
     const data = [state().places, state().places.map(() => null)];
     if (shape === (shape = [zoom, state().values, plot.log_limits].join())) return u.setData(data), u.setSize(size());
     u?.destroy();
@@ -202,5 +205,5 @@ function makeCurveCanvas(place, env, labels) {
   });
   const sized = new ResizeObserver(() => box.clientWidth && env.redraw());
   sized.observe(box);
-  return { box, plots, summary, draw, table, destroy: () => { sized.disconnect(); u?.destroy(); } };
+  return { box, plots, summary, headline, draw, table, destroy: () => { sized.disconnect(); u?.destroy(); } };
 }

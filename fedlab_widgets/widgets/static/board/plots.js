@@ -5,8 +5,9 @@
 //   logRange(the other runs' lines)     if it gives one, the axis is logarithmic
 //   legend(), read(view, i), head(), cells(view, i)                            the same in words
 //   other(view of a run), format(value)     the line of each other run; the values in the labels, whose entries have `ys`
-// A label stands at its `ys`, or at `middle` for a band. `minor` ones give way first. A small plot shows the headline's
-// note only if needsNote().
+//   axis, beneath(), gutter, hasDots()     its own horizontal axis; the pixels that over(u) needs beneath and beside it
+// A label stands at its `ys`, or at `middle` for a band. `minor` ones give way first. The headline's note is shown
+// only if needsNote().
 
 const underWay = (st) => LIVE.includes(st.say.state) || st.say.state === "paused";
 const recorded = (values) => lastKnown(values) >= 0;
@@ -15,7 +16,7 @@ const percentTick = (v) => translate("{value}%", { value: minus(String(+(100 * v
 const between = (low, high) => translate("{low} to {high}", { low: signed(100 * low, 1), high: signed(100 * high, 1) });
 const groupName = (name) => (/^\d+$/.test(name) ? translate("group “{name}”", { name }) : translate(name));
 const valueOf = (curve, v) => (curve.percent || !known(v) ? percent(v) : significant(v));
-const ownLine = (st, env, width = 2.5) => ({ stroke: () => env.colours[leadOf(st.run).colour], width });
+const ownLine = (env, width = 2.5) => ({ stroke: () => env.colours[LEAD.colour], width });
 const halfway = (low, high) => high.map((v, i) => (known(v) && known(low[i]) ? (v + low[i]) / 2 : null));
 const notEvaluated = () => translate("not evaluated.");
 
@@ -80,7 +81,7 @@ function convergence(st, env) {
   return {
     key: "convergence", name: translate("Metric"), offered: () => true, data,
     needsNote: () => Boolean(st.run.metric) || !known(constant()),   // else the legend has its reference value
-    series: () => [ownLine(st, env, 1), { stroke: () => p().fg, width: 1.3, dash: [6, 3] }, ownLine(st, env)],
+    series: () => [ownLine(env, 1), { stroke: () => p().fg, width: 1.3, dash: [6, 3] }, ownLine(env)],
     other: (c) => c[st.sharedCurve(c.run)?.field], format: (v) => valueOf(lead(), v),
     range: (others) => padded([...data(env.view), ...others, [constant()], onPrimary() && marked() || []], lead().percent),
     logRange: (others) => !lead().percent && lead().direction < 0
@@ -90,10 +91,10 @@ function convergence(st, env) {
       if (known(constant())) level(u, g, constant(), p().soft);
       if (onPrimary() && marked()) line(u, g, env.view.now.x, marked(), p().fg, 2, []);
     }),
-    legend: ({ now }) => [{ name: leadName(), ...leadOf(st.run), ys: now[lead().field] },
+    legend: ({ now }) => [{ name: leadName(), ...LEAD, ys: now[lead().field] },
       curves()[1] && { name: curves()[1].label, colour: "fg", width: 1.3, dash: [6, 3], ys: now[curves()[1].field],
         format: (v) => valueOf(curves()[1], v) },
-      withWorst() && { name: translate("worst client"), ...leadOf(st.run), width: 1, ys: now.worst_client },
+      withWorst() && { name: translate("worst client"), ...LEAD, width: 1, ys: now.worst_client },
       onPrimary() && marked() && { name: st.clientName(st.run.ids.indexOf(env.marked)), colour: "fg", width: 2, ys: marked() },
       known(constant()) && { name: constantName(), colour: "soft", width: 1, dash: [7, 4], ys: now.x.map(constant), minor: true }],
     read: (v, i) => (!known(v.now[lead().field][i]) ? notEvaluated()
@@ -111,23 +112,28 @@ function loss(st, env) {
   return {
     key: "loss", name: translate("Loss"), data, head, ticks: compact,
     offered: () => st.run.predicts && (!evaluated(env) || data(env.view).some(recorded)),
-    series: () => [{ stroke: () => p().fg, width: 1.3, dash: [6, 3] }, ownLine(st, env)],
+    series: () => [{ stroke: () => p().fg, width: 1.3, dash: [6, 3] }, ownLine(env)],
     other: (c) => c.loss, format: shown, range: (others) => padded([...data(env.view), ...others], false),
     logRange: (others) => logLimits([env.view.now.loss, ...others], data(env.view)),
-    legend: ({ now }) => [{ name: head()[1], ...leadOf(st.run), ys: now.loss },
+    legend: ({ now }) => [{ name: head()[1], ...LEAD, ys: now.loss },
       { name: head()[0], colour: "fg", width: 1.3, dash: [6, 3], ys: now.train_loss }],
     read: (v, i) => `${data(v).map((ys, k) => `${head()[k]} ${shown(ys[i])}`).join("; ")}.`,
     cells: (v, i) => data(v).map((ys) => shown(ys[i])),
   };
 }
 
+// Each group's rate, overall and at each client. Python draws it: see lab/rates_feed.py.
+function groupRates(st, env) {
+  return { key: "rates", name: translate("Rates"), offered: () => false, html: "" };
+}
+
 // A gap that all clients share is unique only as far as the client does not reveal the group.
 const atomMeanings = () => ({
-  masked: translated("extra within clients", "What the predictions reveal about the group only once the client is known."),
-  unique: translated("beyond the client", "What the predictions reveal about the group, and the client does not."),
-  redundant: translated("client reveals it too", "What both the predictions and the client reveal about the group.") });
-const ATOM_LOOKS = { masked: { colour: "purple", pattern: "dots" }, unique: { colour: "blue", pattern: "full" },
-  redundant: { colour: "orange", pattern: "rise" } };
+  masked: translate("What the predictions reveal about the group only once the client is known."),
+  unique: translate("What the predictions reveal about the group, and the client does not."),
+  redundant: translate("What both the predictions and the client reveal about the group.") });
+const ATOM_LOOKS = { masked: { colour: "masked", pattern: "dots" }, unique: { colour: "unique", pattern: "full" },
+  redundant: { colour: "redundant", pattern: "rise" } };
 
 function decomposition(st, env) {
   const p = () => env.colours;
@@ -144,7 +150,7 @@ function decomposition(st, env) {
     return within;
   }
   const faded = (v) => ATOMS.filter((a) => byChance(v, a).some((within, i) => within && v.now[a][i] > 0));
-  function over(u) {
+  function over(u, isLarge) {
     const v = env.view, r = dpr(), g = u.ctx, tops = topsOf(v);
     u.root.dataset.edges = ATOMS.filter((a) => edge(u, g, v.now.x, floors(v)[a], tops[a], p()[ATOM_LOOKS[a].colour])).join(" ");
     const at = v.now.x.map((_, i) => i).filter((i) => known(v.now.top[i]));
@@ -165,7 +171,7 @@ function decomposition(st, env) {
     }
     u.root.dataset.faded = faded(v).join(" ");
     const i = env.at !== null && known(v.now.top[env.at]) ? env.at : lastKnown(v.now.top, env.cut ?? undefined);
-    if (i >= 0 && env.expanded) brackets(u, g, r * zoom, v, i);
+    if (i >= 0 && isLarge) brackets(u, g, r * zoom, v, i);
   }
   // Global disparity is redundant + unique; local disparity is unique + masked.
   function brackets(u, g, r, v, i) {
@@ -194,20 +200,20 @@ function decomposition(st, env) {
   const withInterval = (v, a, i) => bits(v.now[a][i]) + (known(v.now[`${a}_to`][i]) && v.now[`${a}_to`][i] > 0
     ? ` (${translate("{low} to {high}", { low: plain(v.now[`${a}_from`][i], 3), high: plain(v.now[`${a}_to`][i], 3) })})` : "");
   return {
-    key: "disparity", name: translate("Parts"), title: translate("Disparity decomposition"), over, gutter: 44,
+    key: "disparity", name: translate("Bits over rounds"), title: translate("Disparity decomposition"), over, gutter: 44,
     offered: () => st.run.predicts && st.hasClasses() && (st.run.groups.length > 1 || !st.run.title && !st.run.groups.length)
       && (!evaluated(env) || recorded(env.view.now.top) || underWay(st) && st.run.decomposes),
     data: (v) => [v.now.top, v.now.mid, v.now.low],   // top first: bands fill down to the series below
     series: () => ATOMS.map((_, i) => ({ stroke: "transparent", width: 1,   // see `edge`
       fill: i === 2 ? () => p().hatch.redundant : undefined })),
     bands: () => [{ series: [1, 2], fill: () => p().hatch.masked }, { series: [2, 3], fill: () => p().hatch.unique }],
-    other: (c) => (env.expanded || c === env.view.rival ? c.top : []),   // several lines would hide the parts
+    other: (c) => c.top,
     otherName: (run) => translate("{name}, total", run),
     format: (v) => plain(v, 3), range: (others) => fromZero([env.view.now.top, ...others], 0.04),
     ticks: compact, unit: translate("bits"),
     legend: (v) => [...Object.entries(ATOM_LOOKS).map(([a, look]) => (
       { name: translate(a), ...look, ys: v.now[a], middle: halfway(floors(v)[a], topsOf(v)[a]),
-        about: atomMeanings()[a][env.expanded ? 1 : 0], title: atomMeanings()[a][1] })),
+        about: atomMeanings()[a], title: atomMeanings()[a] })),
     faded(v).length && { name: translate("could be chance"), colour: "soft", pattern: "faded" }],
     read: (v, i) => (!known(v.now.top[i]) ? notEvaluated()
       : `${ATOMS.map((a) => `${translate(a)} ${withInterval(v, a, i)}`).join(", ")} ${translate("bits")}.${withinChance(v, i)}`),
@@ -227,10 +233,10 @@ function groupGap(st, env) {
     : st.hasClasses() ? translate("clearest gap") : translate("highest − lowest group"));
   const interval = (item) => (st.hasClasses() ? [item] : []);
   return {
-    key: "gap", name: translate("Gap"), title: translate("Gap between groups"),
+    key: "gap", name: translate("Gap over rounds"), title: translate("Gap between groups"),
     offered: () => st.run.predicts && st.run.groups.length > 1 && (!evaluated(env) || recorded(env.view.now.apart)),
-    series: () => [ownLine(st, env), { width: 0 }, { width: 0 }],
-    bands: () => [{ series: [2, 3], fill: () => `${p()[leadOf(st.run).colour]}33` }],
+    series: () => [ownLine(env), { width: 0 }, { width: 0 }],
+    bands: () => [{ series: [2, 3], fill: () => `${p()[LEAD.colour]}33` }],
     data: (v) => [v.now.apart, v.now.apart_hi, v.now.apart_lo],
     other: (c) => c.apart, format: (v) => (inPoints() ? signed(100 * v, 1) : significant(v)),
     range: (others) => {
@@ -240,8 +246,8 @@ function groupGap(st, env) {
     },
     under: (u) => inside(u, (g) => level(u, g, 0, p().soft)),
     ticks: (v) => (inPoints() ? signed(100 * v, 0) : compact(v)),
-    legend: ({ now }) => [{ name: name(), ...leadOf(st.run), ys: now.apart },
-      ...interval({ name: translate("95% CI"), ...leadOf(st.run), pattern: "faded", middle: now.apart_lo })],
+    legend: ({ now }) => [{ name: name(), ...LEAD, ys: now.apart },
+      ...interval({ name: translate("95% CI"), ...LEAD, pattern: "faded", middle: now.apart_lo })],
     read: (v, i) => (!known(v.now.apart[i]) ? notEvaluated() : `${name()}: ${gapText(st, v.now.apart[i])}`
       + (known(v.now.apart_lo[i]) ? ` (${between(v.now.apart_lo[i], v.now.apart_hi[i])}).` : ".")),
     head: () => [name(), ...interval(translate("95% CI"))],
@@ -252,13 +258,13 @@ function groupGap(st, env) {
 
 // A band from each round's worst client to its best and, unless there are many, one line per client.
 function clientSpread(st, env) {
-  const p = () => env.colours, own = () => p()[leadOf(st.run).colour];
+  const p = () => env.colours, own = () => p()[LEAD.colour];
   const whose = () => (env.who >= 0 ? env.who : (st.run.ids || []).indexOf(env.marked));
   const summary = (v) => [v.now.worst_client, v.now.mean_client, v.now.best_client];
   return {
     key: "clients", name: translate("Clients"), title: translate("Spread across clients"),
     offered: () => st.run.predicts && (!evaluated(env) || recorded(env.view.now.mean_client)),
-    series: () => [...Array.from({ length: st.run.lines }, () => ({ ...ownLine(st, env, 0.8), alpha: 0.3 })), ownLine(st, env, 1.3)],
+    series: () => [...Array.from({ length: st.run.lines }, () => ({ ...ownLine(env, 0.8), alpha: 0.3 })), ownLine(env, 1.3)],
     data: (v) => [...v.now.clients, v.now.mean_client],
     other: (c) => c.worst_client, otherName: (run) => translate("worst: {name}", run), format: st.score,
     range: (others) => padded([...summary(env.view), ...others], st.inPercent()),
@@ -278,9 +284,9 @@ function clientSpread(st, env) {
       const nearest = Math.min(...far, Infinity);
       return nearest < 8 ? far.indexOf(nearest) : -1;
     },
-    legend: ({ now }) => [{ name: translate("best client"), ...leadOf(st.run), pattern: "faded", ys: now.best_client, minor: true },
-      { name: translate("mean"), ...leadOf(st.run), width: 1.3, ys: now.mean_client },
-      { name: translate("worst client"), ...leadOf(st.run), ys: now.worst_client },
+    legend: ({ now }) => [{ name: translate("best client"), ...LEAD, pattern: "faded", ys: now.best_client, minor: true },
+      { name: translate("mean"), ...LEAD, width: 1.3, ys: now.mean_client },
+      { name: translate("worst client"), ...LEAD, ys: now.worst_client },
       now.clients[whose()] && { name: st.clientName(whose()), colour: "fg", width: 2, ys: now.clients[whose()] }],
     read: (v, i) => (!known(v.now.mean_client[i]) ? notEvaluated() : [
       `${translate("mean")} ${st.score(v.now.mean_client[i])}`,
@@ -291,20 +297,58 @@ function clientSpread(st, env) {
   };
 }
 
+// What the bytes bought: the main metric against the bytes so far. A bar on the same axis splits each run's total.
+function metricByBytes(st, env) {
+  const BAR = 22, metric = convergence(st, env), lead = () => st.run.curves[0], data = (v) => [v.now[lead().field]];
+  const runs = () => [env.view.now, env.view.rival].filter((run) => run?.n);
+  function bar(u, run, k) {
+    const g = u.ctx, r = zoom * dpr(), isOwn = run === env.view.now, { fg, card } = env.colours;
+    const round = env.cut === null && (isOwn || atEnds(st, env)) ? Infinity : env.view.now.round[env.cut ?? env.view.now.n - 1];
+    const i = run.round.findLastIndex((each) => each <= round), top = u.bbox.top + u.bbox.height + (24 + BAR * k) * r;
+    if (i < 0) return;
+    const [left, middle, right] = [0, run.down[i], run.total[i]].map((mb) => u.valToPos(mb, "x", true)), y = top + 9.5 * r;
+    g.save();
+    g.fillStyle = env.colours[(isOwn ? LEAD : REFERENCE).colour];
+    g.fillRect(middle, top, right - middle, 18 * r);
+    g.globalAlpha = 0.25;
+    g.fillRect(left, top, middle - left, 18 * r);
+    g.globalAlpha = 1;
+    g.font = fontOf(dpr());
+    const [down, up] = [translate("{amount} down", { amount: amount(run.down[i]) }), translate("{amount} up", { amount: amount(run.up[i]) })];
+    const fits = (text, from, to) => g.measureText(text).width + 10 * r < to - from, end = u.bbox.left + u.bbox.width;
+    const outside = [!fits(down, left, middle) && run.down[i] > 0 && down, !fits(up, middle, right) && up].filter(Boolean).join(", ");
+    if (fits(down, left, middle)) words(g, down, middle - 5 * r, y, fg, "transparent", "right");
+    if (fits(up, middle, right)) words(g, up, middle + 5 * r, y, card, "transparent");
+    if (fits(outside, right, end)) words(g, outside, right + 5 * r, y, fg, card);
+    g.restore();
+  }
+  return {
+    ...metric, key: "bought", name: translate("Metric by bytes"), axis: "mb", data, under: null, needsNote: () => false,
+    get title() { return translate("{metric} by bytes sent", { metric: lead().label || st.metricName() }); },
+    series: () => [ownLine(env, 2)], hasDots: () => env.view.now.n <= 60,
+    range: (others) => padded([...data(env.view), ...others], lead().percent),
+    beneath: () => 4 + BAR * (env.view.rival ? 2 : 1), over: (u) => runs().forEach((run, k) => bar(u, run, k)),
+    legend: (v) => metric.legend(v).slice(0, 1),
+    read: (v, i) => `${lead().label} ${valueOf(lead(), data(v)[0][i])}; ${translate("{up} upload, {down} download", sent(v.now.up[i], v.now.down[i]))}.`,
+    head: () => [lead().label, ...translated("upload", "download")],
+    cells: (v, i) => [valueOf(lead(), data(v)[0][i]), amount(v.now.up[i]), amount(v.now.down[i])],
+  };
+}
+
 // Upload is stacked on download: equal amounts stay apart, and the upper edge is the total.
 function communication(st, env) {
-  const own = () => env.colours[leadOf(st.run).colour], range = () => fromZero([env.view.now.total, ...env.view.others.map((c) => c.total)], 1);
+  const own = () => env.colours[LEAD.colour], range = () => fromZero([env.view.now.total, ...env.view.others.map((c) => c.total)], 1);
   const unit = () => (range()[1] < 1 ? ["kB", 1e3] : range()[1] < 2000 ? ["MB", 1] : ["GB", 1e-3]);
   return {
-    key: "communication", name: translate("Bytes"), offered: () => true, range,
-    series: () => [ownLine(st, env, 1.5), { stroke: "transparent", width: 1, fill: () => `${own()}40` }],
+    key: "communication", name: translate("Bytes over rounds"), offered: () => true, range,
+    series: () => [ownLine(env, 1.5), { stroke: "transparent", width: 1, fill: () => `${own()}40` }],
     bands: () => [{ series: [1, 2], fill: () => `${own()}99` }],
     data: (v) => [v.now.total, v.now.down],
     other: (c) => c.total, format: amount,
     ticks: (v) => axisMb(v * unit()[1]),
     get unit() { return unit()[0]; },
-    legend: ({ now }) => [{ name: translate("upload"), ...leadOf(st.run), pattern: "full", ys: now.up, middle: halfway(now.down, now.total) },
-      { name: translate("download"), ...leadOf(st.run), pattern: "pale", ys: now.down, middle: now.down.map((v) => v / 2) }],
+    legend: ({ now }) => [{ name: translate("upload"), ...LEAD, pattern: "full", ys: now.up, middle: halfway(now.down, now.total) },
+      { name: translate("download"), ...LEAD, pattern: "pale", ys: now.down, middle: now.down.map((v) => v / 2) }],
     read: (v, i) => translate("{up} uploaded and {down} downloaded, {sum} in {seconds} s.",
       { ...sent(v.now.up[i], v.now.down[i]), seconds: plain(v.now.seconds[i], 1) }),
     head: () => translated("upload", "download", "seconds"),
@@ -331,10 +375,10 @@ function privacyBudget(st, env) {
   const shown = (v) => (known(v) ? significant(v) : "–"), head = () => [translate("ε spent")];
   return {
     key: "epsilon", name: "ε", title: translate("Privacy budget"), head, ticks: compact, unit: "ε",
-    offered: () => recorded(env.view.now.epsilon),
-    series: () => [ownLine(st, env)], data: (v) => [v.now.epsilon],
+    offered: () => Boolean(st.say.privacy),
+    series: () => [ownLine(env)], data: (v) => [v.now.epsilon],
     other: (c) => c.epsilon, format: shown, range: (others) => fromZero([env.view.now.epsilon, ...others], 1),
-    legend: ({ now }) => [{ name: head()[0], ...leadOf(st.run), ys: now.epsilon }],
+    legend: ({ now }) => [{ name: head()[0], ...LEAD, ys: now.epsilon }],
     read: (v, i) => `ε = ${shown(v.now.epsilon[i])}.`, cells: (v, i) => [shown(v.now.epsilon[i])],
   };
 }

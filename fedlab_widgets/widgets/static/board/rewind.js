@@ -34,8 +34,8 @@ function detailsAt(st, env) {
 }
 
 // Later rounds are veiled, and a branch is marked where it leaves its parent.
-function overTime(u, st, env, labelled) {
-  const { now } = env.view, b = u.bbox, r = dpr() * zoom, p = env.colours;
+function overTime(u, st, env, { now }, labelled) {
+  const b = u.bbox, r = dpr() * zoom, p = env.colours;
   const x = (i) => Math.round(u.valToPos(now.x[i], "x", true));
   const upright = (g, at, colour, width, dash) => {
     Object.assign(g, { strokeStyle: colour, lineWidth: width * r });
@@ -52,7 +52,7 @@ function overTime(u, st, env, labelled) {
     (st.run.marks || []).forEach(([round, label], k) => {
       const i = now.round.indexOf(round);
       if (i < 0) return;
-      upright(g, x(i), p.purple, 1.5, [4, 3]);
+      upright(g, x(i), p.soft, 1.5, [4, 3]);
       if (!labelled) return;
       g.setLineDash([]);
       g.font = fontOf(dpr());

@@ -156,5 +156,5 @@ function makeStage(model, st, env) {
     details.show(null);
     clientViews -= isDetached;
   }
-  return { node, draw, detachClient, destroy };
+  return { node, draw, detachClient, destroy, uncover: () => { open = false; } };
 }

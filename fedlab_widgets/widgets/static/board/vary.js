@@ -11,7 +11,7 @@ function makeVary(model, env) {
   const text = tag("p", { class: "flb-vary-text" }), hint = tag("p", { class: "flb-hint" }), status = tag("span", { class: "flb-vary-status" });
   const slider = tag("input", { type: "range", min: "0" }), position = tag("span", { class: "flb-vary-at" });
   const close = action(translate("Back to rounds"), () => send("close"));
-  const foot = tag("div", { class: "flb-foot flb-vary-foot" }, tag("div", {}, buttons, status, close), tag("div", {}, slider, position));
+  const foot = tag("div", { class: "flb-foot flb-vary-foot" }, tag("div", {}, buttons, status, close), tag("div", {}, position, slider));
   const parts = [bar, tag("div", { class: "flb-vary-sentence" }, text, hint)];
   let awaited = null, metrics = "";   // awaited: the value that the kernel has yet to confirm
 
@@ -65,7 +65,7 @@ function makeVary(model, env) {
   vary.draw = (grid) => {
     if (vary.isShown !== grid.contains(bar)) {
       if (grid.parentElement.contains(document.activeElement)) grid.querySelector(".flb-scene").focus({ preventScroll: true });
-      if (vary.isShown) { grid.append(...parts); grid.after(foot); } else [...parts, foot].forEach((part) => part.remove());
+      if (vary.isShown) { grid.prepend(foot, ...parts); } else [...parts, foot].forEach((part) => part.remove());
     }
     if (!vary.isShown) return;
     const { state } = vary;
@@ -80,7 +80,6 @@ function makeVary(model, env) {
     const typed = { values: state.text, seeds: state.seeds, ...state.typed };
     for (const [input, value] of [[values, typed.values], [seeds, typed.seeds]]) if (input !== document.activeElement) input.value = value;
     Object.assign(slider, { max: state.values.length - 1, value: vary.at, ariaLabel: state.title, ariaValueText: state.values[vary.at] });
-    foot.style.setProperty("--flb-values", state.values.length);
   };
   return vary;
 }
