@@ -225,7 +225,8 @@ def _label(label: Label, chart: Chart) -> dict[str, Any]:
     x, y = chart.x.scaled(label.at[0]), chart.y.scaled(label.at[1])
     return {"x": x, "y": y, "text": f"<b>{text}</b>" if label.bold else text, "showarrow": False,
             "xanchor": side, "yanchor": "middle", "align": side, "xshift": label.shift[0], "yshift": label.shift[1],
-            "textangle": -90 * label.upright, "bgcolor": _colour("card", 0.8) if label.plate else None}
+            "textangle": -90 * label.upright, "bgcolor": _colour("card", 0.8) if label.plate else None,
+            "font": {"color": _colour(label.colour)}}
 
 
 def _arrow(arrow: Arrow, chart: Chart) -> dict[str, Any]:

@@ -303,8 +303,9 @@ def _image(image: Image, frame: _Frame) -> str:
 
 def _label(label: Label, frame: _Frame) -> str:
     x, y = frame(*label.at)
-    return _text(x + label.shift[0], y - label.shift[1], label.text, label.anchor, label.bold, label.plate,
+    text = _text(x + label.shift[0], y - label.shift[1], label.text, label.anchor, label.bold, label.plate,
                  label.upright)
+    return text if label.colour == "ink" else f'<g style="fill:{_paint(label.colour)}">{text}</g>'
 
 
 RENDER: dict[type, Callable[[Any, _Frame], str]] = {

@@ -12,7 +12,7 @@ pytest.importorskip("anywidget", reason="the lab's widgets are not installed")
 import fedlab_widgets as fl  # noqa: E402
 from fedlab_widgets.core.text import without_folders
 from fedlab_widgets.disparity import reading  # noqa: E402
-from fedlab_widgets.drawing.theme import DARK, LIGHT  # noqa: E402
+from fedlab_widgets.drawing.theme import DARK, GROUPS, LIGHT  # noqa: E402
 from fedlab_widgets.runs.privacy.privacy_guarantees import privacy_guarantees  # noqa: E402
 from fedlab_widgets.widgets.kit.explain import STATIC  # noqa: E402
 from fedlab_widgets.widgets.lab.saved_picture import still  # noqa: E402
@@ -111,7 +111,7 @@ def test_its_colours_are_those_of_the_board():
     css = (STATIC / "board/board.css").read_text(encoding="utf-8")
     light, dark = re.findall(r"\.flb(?:\[data-theme=\"dark\"\])? \{(.*?)\}", css, re.S)[:2]
     for shades, block in ((LIGHT, light), (DARK, dark)):
-        for name in set(shades) - {"card", "soft"}:
+        for name in set(shades) - {"card", "soft", *GROUPS}:
             assert f"--flb-{name}: {shades[name]};" in block, name
 
 

@@ -1,0 +1,39 @@
+"""A run's evaluation as a panel of `disparity.rates_chart`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ...core.errors import BadInput
+from ...core.events import Evaluated, Event, Started
+from ...disparity.predictions import ATOMS
+from ...disparity.rates_chart import Panel
+from ...experiments.experiment import Experiment
+from ..report.predictions import group_counts, of_events
+
+
+def panel_of(e: Experiment, events: Sequence[Event], round: int | None = None, criterion: str = "parity") -> Panel:
+    """The last evaluation up to a round, with its recorded bits. Only those of demographic parity are recorded.
+
+    Raises:
+        BadInput: If there are no groups to compare by then, or the counts do not support the criterion.
+    """
+    evaluations = [event for event in events if isinstance(event, Evaluated)]
+    counted = [event for event in evaluations if event.counts is not None and (round is None or event.round <= round)]
+    if round is not None and not counted:
+        raise BadInput(f"round = {round} precedes the run's first prediction counts; choose a later round")
+    starts = [event for event in events if isinstance(event, Started)]
+    found = of_events(e, [*starts, *counted[-1:]]).under(criterion)
+    last = counted[-1]
+    bits = {atom: value for atom in ATOMS if (value := last.metrics.get(atom)) is not None}
+    ranged = [event for event in evaluations if event.metrics.get("unique_hi") is not None]
+    if ranged and not found.caveat:  # null ranges are not recorded in every round
+        nearest = min(ranged, key=lambda event: abs(event.round - last.round))
+        bits |= {f"{atom}_hi": nearest.metrics[f"{atom}_hi"] or 0.0 for atom in ATOMS}
+    return Panel(
+        found,
+        bits if found.criterion == "parity" else {},
+        overall=group_counts(last),
+        acts_at_end=any(part.post_processes for part in e.fairness),
+        shows_clients=not e.task.has_noisy_counts,
+    )
