@@ -45,7 +45,8 @@ ASKED = {"convergence": ("convergence", "primary metric", "worst client"), "loss
          "gap": ("demographic parity", "equal opportunity", "equalised odds", "confidence interval"),
          "clients": ("worst client",),
          "disparity": ("disparity decomposition", "unique", "redundant", "masked", "bits", "band"),
-         "communication": ("communication", "codec"), "kinds": ("communication",),
+         "rates": ("disparity decomposition", "unique", "redundant", "masked", "bits", "band"),
+         "communication": ("communication", "codec"), "bought": ("communication", "codec"), "kinds": ("communication",),
          "updates": ("round picture",), "path": ("path of the model",),
          "epsilon": ("epsilon", "delta")}   # what each plot's title opens
 LIVE = ("starting", "preparing", "running", "stopping")     # in any other state the snapshot is renewed at once
@@ -56,11 +57,11 @@ class Board(anywidget.AnyWidget):
 
     _esm = files("language.js", "words.js", "board/uplot/uPlot.iife.min.js", "store.js", "board/canvas.js",
                  "board/plots.js", "board/rewind.js", "board/labels.js", "board/round_canvas.js",
-                 "board/curve_canvas.js", "board/card_image.js", "board/card.js", "board/results.js",
+                 "board/curve_canvas.js", "board/card_image.js", "board/card.js", "board/tiles.js", "board/results.js",
                  "board/client.js", "board/stage.js", "board/controls.js", "board/sentence.js",
                  "board/vary.js", "board/saved_output.js", "board/board.js")
     _css = CSS + STYLE + files("board/uplot/uPlot.min.css", "board/board.css", "board/client.css", "board/vary.css",
-                               "board/tiles.css",                               "words.css")
+                               "board/views.css", "words.css")
     snapshot = traitlets.Bytes(b"").tag(sync=True)     # what a saved notebook shows without a kernel
     told = traitlets.Dict().tag(sync=True)             # what the title of each plot opens
     views = traitlets.List().tag(sync=True)            # the method's own views: key, title, about, html
@@ -74,6 +75,8 @@ class Board(anywidget.AnyWidget):
     curves: traitlets.Dict = traitlets.Dict().tag(sync=True)        # see `curve_page`
     curve_stage: traitlets.Dict = traitlets.Dict().tag(sync=True)   # the stage for the value at their slider
     client = traitlets.Int(None, allow_none=True).tag(sync=True)   # the ID of the one that is open
+    rates: traitlets.List = traitlets.List().tag(sync=True)        # see `RatesFeed`
+    side = traitlets.Unicode().tag(sync=True)          # the title of a panel of the lab that has a tile, if any
     criterion = traitlets.Unicode("parity")            # the fairness criterion that the user has chosen
 
     def __init__(self, **traits: Any) -> None:
@@ -88,7 +91,8 @@ class Board(anywidget.AnyWidget):
         self._status: dict = {"state": "idle", "text": "", "done": 0.0, "left": None, "headlines": [], "privacy": "",
                               "old": "", "kinds": []}
         self.on_advice: Callable[[dict[str, Any]], object] | None = None   # runs the experiment with these changes
-        self.shows_choices = False   # whether a page has enlarged the decomposition
+        self.shows_choices = False   # whether a page shows the bits over rounds
+        self.picture_width = 700     # in pixels, as a page last said
         self._language = language()
         self._said = True
         self._has_new_findings = False
@@ -155,6 +159,7 @@ class Board(anywidget.AnyWidget):
         if waiting:
             status["waiting"] = waiting
         with self._lock:
+            status |= self._run.remarks
             advice = self._advice(state)
             if advice.text:
                 status["advice"] = [advice.text, advice.scope]
@@ -239,6 +244,8 @@ class Board(anywidget.AnyWidget):
             self.criterion = content["value"]
         elif op == "choices":
             self.shows_choices = content.get("value") is True
+        elif op == "picture width" and isinstance(content.get("value"), int):
+            self.picture_width = min(max(content["value"], 420), 1200)
         elif op == "advice" and not self._status["old"]:   # else the advice is for other settings
             changes = self._choices(self._status["state"]).changes.get(str(content.get("value")))
             if changes and self.on_advice:

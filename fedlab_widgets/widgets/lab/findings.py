@@ -11,7 +11,7 @@ from ...runs.comparison.pair import Pair
 from ...runs.comparison.record import Record
 from ...runs.comparison.rule import RECENT, Effect, of_single_runs, quantile
 from ...runs.report.client_results import ClientResults
-from ...runs.report.run_metrics import TOTALS, describe
+from ...runs.report.run_metrics import BYTE_COLUMNS, DISPARITIES, TOTALS, describe
 from .sentence import sentence
 
 
@@ -51,7 +51,7 @@ class Findings:
                 each.reasons.append(post_processing_note())
             elif any(clause.is_finding and _rests_on_few_rounds(pair, clause.metric) for clause in each.clauses):
                 each.reasons.append(few_evaluations_note())
-        return {"rounds": pair.rounds, "sentences": sentences, "arrows": arrows}
+        return {"rounds": pair.rounds, "card": _card(difference.leading), "sentences": sentences, "arrows": arrows}
 
     def _gap_effects(self, rounds: tuple[int, int]) -> dict[int, Effect]:
         """As `Pair.client_effects`, for the size of each client's parity gap."""
@@ -63,6 +63,14 @@ class Findings:
             error = math.hypot(first_error, second_error)
             effects[client] = of_single_runs(describe("parity_gap"), first, second, error, comparisons=len(clients))
         return effects
+
+
+def _card(leading: Iterable[str]) -> str:
+    """The tile that shows the first of these metrics. What ε has cost shows in the one after it."""
+    metric = next((name for name in leading if name != "epsilon"), "")
+    if metric in BYTE_COLUMNS:
+        return "communication"
+    return "disparity" if metric in (*DISPARITIES, "worst_client", "worst_group") else "convergence"
 
 
 def _rests_on_few_rounds(pair: Pair, name: str) -> bool:

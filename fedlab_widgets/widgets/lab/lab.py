@@ -73,7 +73,7 @@ class Lab(w.VBox):
         fixed: Settings that cannot be changed, such as `{"rounds": 20}`.
         question: A line of text above the lab.
         projector: Enlarge everything, and hide the search box, *All settings* and the pages.
-        round_picture: Open with the picture of the clients' updates beside the stage.
+        round_picture: Open with the picture of the clients' updates in place of the stage.
         executor: As in `fl.run`. With that of an `fl.Sites` study, the stage shows which sites are connected.
         views: The only views to show, by their names in `view`. Each number in `show` then has a slider.
         live: Train at once, and again after each change. A change deletes the run in progress, and settings that
@@ -375,11 +375,11 @@ class Lab(w.VBox):
         first = upload or (self.drawer if self.opened else None)
         self.screen.children = (*filter(None, [first]), self._centre, *self._views.panels)
         _set_class(self.screen, "fl-uploading", upload is not None)
-        _set_class(self.screen, "fl-has-side", side is not None)
         for panel in self._views.panels:
             _set_class(panel, "fl-side", panel is side)
         has_tools = (self.setup.expanded or self.opened) and not self._is_plain
         with speaking(self._state.language):
+            self.board.side = self._views.side_title
             self._tools.children = (self.wish_line, self._more, self.code, self.edit_method) if has_tools else ()
 
     def _observe_parts(self) -> None:

@@ -26,6 +26,7 @@ from .board import Board
 from .fairness_feed import PATIENCE, FairnessFeed
 from .findings_feed import FindingsFeed
 from .plotted_run import PlottedRun
+from .rates_feed import RatesFeed
 
 
 class RunFeed:
@@ -34,7 +35,7 @@ class RunFeed:
     def __init__(self, entry: RunEntry, metric: PrimaryMetric) -> None:
         self.entry, self.plotted = entry, PlottedRun.blank(entry.experiment, metric)
         self.events: list[Event] = []  # those that are plotted
-        self.notes = ""  # under the bytes
+        self.privacy = ""  # the guarantee so far
         self._cursor = EventCursor()
         self._summarised: tuple[object, Sequence[Summary]] = None, ()
         self._evaluations = 0
@@ -50,8 +51,8 @@ class RunFeed:
         self._evaluations += sum(isinstance(event, (Started, Evaluated, Stopped)) for event in fresh)
         rounds = sorted({event.round for event in fresh if isinstance(event, (RoundEnded, Evaluated)) and event.round})
         if rounds or fresh and is_other:
-            notes = against_full_tuning(self.events), self.plotted.add_privacy(self.events, rounds)
-            self.notes = " ".join(filter(None, notes))
+            self.privacy = self.plotted.add_privacy(self.events, rounds)
+            self.plotted.remarks["upload"] = against_full_tuning(self.events)
         self.plotted.change(name=entry.name, place=entry.place, style=entry.style, path=entry.path)
 
     def headlines(self, criterion: str) -> Sequence[Summary]:
@@ -71,7 +72,7 @@ class LiveFeed:
         self._empty = PlottedRun()
         self._labelled: object = None  # what the empty plots are labelled for
         self._related: tuple[int, RunEntry | None, dict[RunEntry, Relation]] = 0, None, {}
-        self._fairness, self._findings = FairnessFeed(board), FindingsFeed(board)
+        self._fairness, self._findings, self._rates = FairnessFeed(board), FindingsFeed(board), RatesFeed(board)
 
     def flush(self) -> None:
         """Draw what is new. The results fade if the settings are no longer theirs."""
@@ -99,13 +100,17 @@ class LiveFeed:
             feed.headlines(criterion),
             old,
             runner.under_way,
-            feed.notes,
+            feed.privacy,
             is_on_baseline,
             kinds,
             runner.loops,
             runner.awaited,
         )
-        self._findings.flush(is_training=phase in AT_WORK and phase is not Phase.PAUSED)
+        for other in [*map(self._feeds.__getitem__, relations)][:1]:
+            other.plotted.change(headlines=[summary[:2] for summary in other.headlines(criterion)])
+        is_training = phase in AT_WORK and phase is not Phase.PAUSED
+        self._findings.flush(is_training)
+        self._rates.flush(is_training)
         board.flush()
 
     def _relations(self, entry: RunEntry) -> dict[RunEntry, Relation]:

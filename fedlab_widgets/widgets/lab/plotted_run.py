@@ -97,6 +97,7 @@ class PlottedRun:
     criterion: str = "parity"
     criteria: list[tuple[str, str, str]] = field(default_factory=list)
     judged: dict[str, dict[int, dict]] = field(default_factory=dict)  # by criterion and round; replaces `rows`
+    judgements: int = 0  # how often that has grown
     advice: dict[str, Advice] = field(default_factory=dict)
     choices: dict[str, Choices] = field(default_factory=dict)
     marks: dict[int, str] = field(default_factory=dict)  # what changed after a round
@@ -105,6 +106,8 @@ class PlottedRun:
     results: ClientResults | None = None
     log: list[Event] = field(default_factory=list)  # its `COMPARED` events
     findings: list[dict] = field(default_factory=list)  # against its reference, in the slider's round
+    remarks: dict[str, Any] = field(default_factory=dict)  # "spent": ε and its terms; "upload": a sentence
+    headlines: Sequence[Sequence[str]] = ()  # the labels and values of its tiles, while it is the reference
     path: Path | None = None  # its folder
     place: int = 0  # that of its entry in the history
     style: int = 0  # its colour, and its dash pattern while another run is selected
@@ -223,6 +226,8 @@ class PlottedRun:
             delta=numerals(f"{guarantee.delta:.2g}").replace("e-0", "e-"),
             unit=translate(guarantee.unit),
         )
+        terms = translate("per {unit}", unit=translate(guarantee.unit)) + caveats
+        self.remarks["spent"] = f"ε = {numerals(epsilon_text(guarantee.epsilon))}", terms
         if epsilon_of_peer := guarantee.epsilon_against.get(OTHER_CLIENT):
             text = translate(
                 "{guarantee}; ε = {epsilon} against another client",
@@ -244,6 +249,7 @@ class PlottedRun:
         """Add values that hold under one fairness criterion to a round."""
         with self.lock:
             self.judged.setdefault(criterion, {}).setdefault(number, {}).update(values)
+            self.judgements += 1
             self._renew(number)
 
     def change(self, **fields: Any) -> None:
@@ -298,6 +304,8 @@ class PlottedRun:
             "style": self.style,
             "against": self.against,
             "relation": self.relation._asdict(),
+            "headlines": self.headlines,
+            "acts_at_end": self.made is not None and any(part.post_processes for part in self.made.fairness),
             "predicts": self.lead.predicts,
             "view": self.lead.view,
             "criterion": self.criterion,

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import traitlets
 
 from ...core.events import Event, Started
+from ...core.language import translate
 from ...experiments.experiment import Experiment
 from ...experiments.remedies import remedies
 from ...runs.report.headline import made_by
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from .server_view import ServerView
 
 NAMES = ("server_view", "made", "border", "remedy_view")  # the most specific first
+TITLES = {"server_view": "What the server sees", "made": "Model output", "border": "Decision boundary"}
 REPLAYED = ("server_view", "made")  # they follow the slider by hearing the run again
 
 
@@ -34,7 +36,7 @@ class RunViews(traitlets.HasTraits):
 
     Attributes:
         panels: Those that exist.
-        side: The one that stands beside the stage, or None. The others stand beneath the plots.
+        side: The one that has a tile, or None. The others stand beneath the board.
     """
 
     panels: Any = traitlets.Tuple()
@@ -72,6 +74,10 @@ class RunViews(traitlets.HasTraits):
         from .remedy_view import RemedyView
 
         return self._add("remedy_view", RemedyView(self._experiment, self._start_beside))
+
+    @property
+    def side_title(self) -> str:
+        return next((translate(TITLES[name]) for name, panel in self._made.items() if panel is self.side), "")
 
     def flush(self) -> None:
         state = self._state

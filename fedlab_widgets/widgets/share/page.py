@@ -43,6 +43,7 @@ from ..state.run_names import chip_names
 from .disclosure import Disclosure, option_text
 from .findings import saved_findings
 from .menus import Menu, setting_menus, stated
+from .rates import saved_rates
 
 if TYPE_CHECKING:
     from ...studies.sweep_results import Sweep
@@ -119,26 +120,36 @@ def _save(path: Path, runs: Sequence[StoredRun], menus: Sequence[Menu], title: s
     traits = {name: getattr(board, name) for name in Board.class_own_traits(sync=True)
               if name != "snapshot" and not name.startswith("_")}
     tasks = [data(run.experiment) for run in runs]
-    recordings, sides = [], {}
+    recordings, plotted, sides = [], [], {}
     for i, run in enumerate(runs):
         recordings.append(_recordings(board, run, i + 1, pool, disclosure))
-        shown = board.runs()[0]
+        plotted.append(shown := board.runs()[0])
+        shown.name = names[i] if names else _chosen(menus, i)
         if run.rows and shown.results:
             sides[i] = Side(Record(shown.made, shown.log), shown.results)
     if any(share_a_duration(one.record, other.record) for one, other in pairwise(sides.values())):
         traits["controls"] = {"axis": "time"}
     findings = saved_findings(sides, tasks, recordings, menus)
+    relations = [_relations(chips, i) for i in range(len(runs))]
+    references = [sorted(found, key=lambda other: other != own.get("against"))
+                  for found, own in zip(findings, relations, strict=True)]
+    rates = saved_rates(plotted, references)
     notes = [*notes, *_warnings(runs, names), *_privacy_notes(runs)]
     content = {"traits": traits, "notes": [without_folders(disclosure.text(note)) for note in notes],
                "menus": [menu._asdict() for menu in menus if len(menu.options) > 1],
                "runs": [{"data": tasks.index(task), "settings": stated(run.experiment), "rounds": len(run.rows),
-                         "status": run.status, "criteria": recordings[i], "findings": findings[i],
-                         **_relations(chips, i)} for i, (run, task) in enumerate(zip(runs, tasks, strict=True))],
+                         "status": run.status, "criteria": recordings[i], "findings": findings[i], "rates": rates[i],
+                         **relations[i]} for i, (run, task) in enumerate(zip(runs, tasks, strict=True))],
                "messages": list(pool), "names": names, "styles": chips.styles, "selected": chips.selected,
                "hidesCounts": disclosure.hides_counts}
     html = _html(str(title or translate("Federated learning results")), content)
     write_files({path: html.encode(errors="replace")})
     return path
+
+
+def _chosen(menus: Sequence[Menu], run: int) -> str:
+    """A run's name on a page with menus."""
+    return ", ".join(menu.options[menu.chosen[run]] for menu in menus if len(menu.options) > 1)
 
 
 def _warnings(runs: Sequence[StoredRun], names: Sequence[str]) -> list[str]:

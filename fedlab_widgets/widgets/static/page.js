@@ -1,4 +1,4 @@
-// A saved page: chips or menus for recorded runs, and a stand-in for the kernel that replays their messages to the board.
+// A saved page: names or menus for recorded runs, and a stand-in for the kernel that replays their messages to the board.
 // The board's module precedes this file.
 
 const fromBase64 = (text) => Uint8Array.from(atob(text), (c) => c.charCodeAt(0));
@@ -87,6 +87,8 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, styl
     if (!runs[shown].rounds) {   // else the round picture would ask for Start
       all.push([{ op: "rounds", run: all[0][0].run.number, rounds: [], missing: translate("The run ended before its first evaluation.") }]);
     }
+    const { number, criterion: shownCriterion } = all[0][0].run;
+    model.set("rates", runs[shown].rates.filter((each) => each.criterion === shownCriterion).map((each) => ({ ...each, run: number })));
     all.forEach((message) => model.emit("msg:custom", ...message));
     selects.forEach((select, i) => { select.value = menus[i].chosen[shown]; });
     const run = runs[shown], unfinished = run.status === "failed" ? translate("This run failed; rounds completed: {rounds}.", run)

@@ -3,6 +3,7 @@
 
 const set = (node, name, value) => { if (node[name] !== value) node[name] = value; };
 
+const MOST_CHIPS = 2;
 const MORE = " more";   // no entry's value begins with a space
 const STYLED = CSS.supports("appearance", "base-select");   // then the style sheet draws an entry's line
 
@@ -183,12 +184,20 @@ function render({ model, el }) {
     }));
   }
   const chips = tag("div", { class: "fls-chips", role: "group", "aria-label": translate("Other settings") });
-  const drawChips = redrawn(chips, ([all, locked]) => all.map(([key, name, removable]) => {
+  function chip([key, name, removable], locked) {
     const button = (op, content, title) => action(content, () => send({ op, key }),
       { title, "aria-label": title, "data-key": `${op} ${key}`, disabled: locked ? "" : null });
     return tag("span", { class: "fls-chip" }, button("edit", name, translate("Change {name}", { name })),
       removable ? button("reset", "×", translate("Remove {name}", { name })) : "");
-  }));
+  }
+  // Many chips, such as a demonstration's, fold into one.
+  let isUnfolded = false;
+  const drawChips = redrawn(chips, ([all, locked, isOpen]) => {
+    if (all.length <= MOST_CHIPS) return all.map((each) => chip(each, locked));
+    const fold = action(translate("{n} other settings", { n: all.length }), () => { isUnfolded = !isOpen; draw(); },
+      { "data-key": "fold", "aria-expanded": String(isOpen), title: all.map(([, name]) => name).join("\n") });
+    return [tag("span", { class: "fls-chip" }, fold), ...(isOpen ? all.map((each) => chip(each, locked)) : [])];
+  });
   const alert = tag("div", { class: "fls-conflict", role: "alert" }), line = tag("div", { class: "fls-line" });
   const status = tag("span", { role: "status" }), summary = tag("span"), actions = tag("span");
   const offer = tag("button", { type: "button", class: "fls-action fls-offer" });
@@ -235,7 +244,7 @@ function render({ model, el }) {
     Object.assign(root.dataset, { lesson: Boolean(state.lesson), bare: Boolean(state.bare) });
     for (const [key, field] of Object.entries(fields)) field.draw(state.controls[key], !awaited, state.locked);
     const varied = `${state.controls[model.get("varied")]?.path}.`;   // its chip would state only one of the values
-    drawChips([state.chips.filter(([path]) => !varied.startsWith(`${path}.`)), state.locked]);
+    drawChips([state.chips.filter(([path]) => !varied.startsWith(`${path}.`)), state.locked, isUnfolded]);
     root.dataset.more = more.ariaExpanded = String(model.get("expanded"));
     drawNotice(state);
     root.ariaBusy = String(Boolean(awaited) || !state.loaded);

@@ -8,7 +8,7 @@ const axes = () => ({
 
 function cards(st, env, model, fairness) {
   const [metric, losses, rates, parts, gap, clients, bought, bytes, kinds, epsilon, arrows, route] = [convergence, loss, groupRates, decomposition,
-    groupGap, clientSpread, metricByBytes, communication, messageKinds, privacyBudget, updates, modelPath].map((plot) => plot(st, env));
+    groupGap, clientSpread, metricByBytes, communication, messageKinds, privacyBudget, updates, modelPath].map((plot) => plot(st, env, model));
   const offered = (...plots) => plots.filter((plot) => plot.offered());
   const waiting = () => (underWay(st) ? translate("Waiting for the first evaluation.")
     : st.run.title ? translate("The run ended before its first evaluation.") : translate("Press Start to train."));
@@ -174,13 +174,13 @@ function render({ model, el }) {
     if (!root.closest(".fedlab-lab")) standalone.add(root);
     if (env.only.has("client")) large.after(stage.detachClient());
   }
-  // The card of a demonstration's claim, of a run's own picture, or of what the change aims at. The former one stays open
+  // The card of a run's own picture, or of the comparison's leading metric. The former one stays open
   // until the first round of a new run has been compared.
   function leading() {
     if (vary.isShown) return "convergence";
     const isAwaited = underWay(st) && st.run.against;
     lead = findingsOf(st, env)?.card ?? (isAwaited ? lead : "convergence");
-    return (all.at(-1).chosen() && "own") || env.controls().card || lead;
+    return (all.at(-1).chosen() && "own") || lead;
   }
   // In a box of `Lab.view`, the named cards stand side by side. In the lab, the tiles choose one.
   function drawCards() {
@@ -204,7 +204,7 @@ function render({ model, el }) {
     vary.read();
     const asked = env.controls().axis ?? "rounds";   // by a demonstration; the user's choice lasts until that changes
     if (asked !== env.askedAxis) Object.assign(env, { axis: asked, askedAxis: asked, at: null });
-    if (askedLead !== (askedLead = env.controls().card) && askedLead) tabs.pick("");
+    if (askedLead !== (askedLead = env.controls().metric) && askedLead) tabs.pick("");   // a demonstration has begun
     env.everyRun = Boolean(model.get("all_runs"));
     env.view = viewOf(staged, env.axis, env.everyRun);
     const cut = env.round === null ? -1 : env.view.now.round.findLastIndex((round) => round <= env.round);
@@ -256,7 +256,7 @@ function render({ model, el }) {
     root.querySelector(`[data-tile="${card}"]`).focus();
   };
   const traits = ["change:views", "change:inside", "change:preview", "change:edited", "change:controls", "change:all_runs",
-    "change:curves", "change:curve_stage", "change:side"];
+    "change:curves", "change:curve_stage", "change:side", "change:rates"];
   traits.forEach((name) => model.on(name, schedule));
   model.on("msg:custom", found);
   // JupyterLab renders the output of an off-screen cell outside the page, where the style sheet gives no colours.

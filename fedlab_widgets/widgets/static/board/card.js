@@ -68,7 +68,7 @@ function makeCard(card, st, env) {
     const said = showsCurves() ? curves.summary(plot) : headlineOf(card, plot, env);
     [label, value, note, text].forEach((part, i) => put(part, said[i] || ""));
     note.toggleAttribute("data-minor", !plot.needsNote?.() && !note.textContent.includes("; "));   // else it says more
-    put(hint, (!showsCurves() && card.hint?.(plot)) || "");
+    put(hint, (!showsCurves() && (plot.hint?.() || card.hint?.(plot))) || "");
     headline.title = summary.title = said.slice(2).filter(Boolean).join("\n");
     node.classList.toggle("flb-inside", Boolean(plot.inside));
   }
@@ -118,7 +118,7 @@ function makeCard(card, st, env) {
 
   menu.addEventListener("change", () => act(menu.value));
   readArrows(own, readOut);
-  const sized = new ResizeObserver(keepLegible);
+  const sized = new ResizeObserver(() => { keepLegible(); plot?.resized?.(own); });
   sized.observe(own);
   return { key: card.key, node, draw, chosen, say: () => node.hidden || rounds.say(), recolour: rounds.recolour,
     destroy: () => { sized.disconnect(); rounds.destroy(); curves.destroy(); } };

@@ -122,9 +122,25 @@ function loss(st, env) {
   };
 }
 
-// Each group's rate, overall and at each client. Python draws it: see lab/rates_feed.py.
-function groupRates(st, env) {
-  return { key: "rates", name: translate("Rates"), offered: () => false, html: "" };
+// Each group's rate, overall and at each client. A kernel sends the drawing of the slider's round (lab/rates_feed.py).
+// A saved page holds those of several rounds and references (share/rates.py).
+function groupRates(st, env, model) {
+  const own = () => (model.get("rates") ?? []).filter(({ run }) => run === st.run.number);
+  function drawing() {
+    const upTo = own().filter(({ round }) => round === undefined || (env.cut === null ? round === null : round !== null && round <= env.round));
+    return upTo.findLast(({ against }) => against === env.view.rival?.run.place) ?? upTo.findLast(({ against }) => !known(against));
+  }
+  let told = 0;
+  return {
+    key: "rates", name: translate("Rates by group"), title: translate("Rates by group"), offered: () => Boolean(drawing()),
+    get html() { return drawing().html; },
+    hint: () => (known(drawing().round) && drawing().round !== env.round ? translate("Round {round}", drawing()) : ""),
+    // The kernel lays the text out for the room that there is.
+    resized(box) {
+      const width = Math.round(box.clientWidth / Math.min(Math.max(box.clientHeight / 300, 1), 1.3 * zoom));
+      if (width && env.controls().buttons && told !== (told = width)) model.send({ op: "picture width", value: width });
+    },
+  };
 }
 
 // A gap that all clients share is unique only as far as the client does not reveal the group.
