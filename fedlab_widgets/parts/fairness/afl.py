@@ -36,7 +36,7 @@ class AFL(ClientLoss):
     when = "to optimise for the worst client when the same clients participate repeatedly"
     scenario = client_fairness(
         "The mean neglects clients that hold only high earners. AFL raises the worst client's accuracy: choose "
-        "“Clients” in the enlarged middle plot to compare.")
+        "“Clients” in the Disparity tile's menu to compare.")
 
     rate: float = Field(0.1, ge=0, le=10, description="learning rate of the client weights")
 

@@ -43,7 +43,7 @@ class QFFL(ClientLoss):
     when = "to trade mean accuracy for more uniform accuracy across clients"
     scenario = client_fairness(
         "The mean neglects clients that hold only high earners. q-FFL raises the worst client's accuracy: choose "
-        "“Clients” in the enlarged middle plot to compare.", changes={"fairness.0.q": 5.0})
+        "“Clients” in the Disparity tile's menu to compare.", changes={"fairness.0.q": 5.0})
 
     earlier_defaults = {"q": 1.0}
 

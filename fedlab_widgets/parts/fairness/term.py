@@ -28,7 +28,7 @@ class TERM(ClientLoss):
     when = "to prioritise the clients with the highest loss; it is simple and stateless"
     scenario = client_fairness(
         "The mean neglects clients that hold only high earners. TERM raises the worst client's accuracy: choose "
-        "“Clients” in the enlarged middle plot to compare.", changes={"fairness.0.t": 5.0})
+        "“Clients” in the Disparity tile's menu to compare.", changes={"fairness.0.t": 5.0})
 
     t: float = Field(1.0, ge=0, le=100,
                      description="tilt: 0 minimises the mean loss, and larger values emphasise the highest losses")

@@ -240,7 +240,7 @@ GLOSSARY: dict[str, Word] = {
         "A codec compresses each update before it is uploaded, by quantisation, sparsification or a low-rank "
         "approximation.",
         "Top-k with a fraction of 0.1 sends one coordinate in ten, with its index.",
-        "Enlarge the convergence plot and choose “by MB” instead of “by round”."),
+        "Click the Communication tile to see the metric against the bytes."),
 
     # Language models
     "context length": Word(
@@ -271,7 +271,7 @@ GLOSSARY: dict[str, Word] = {
     "table view": Word(
         "The table holds the same numbers as the plot, with the latest round first.",
         "Row 12 is the evaluation after round 12.",
-        "Enlarge a plot to see its table, for lines that are too close to tell apart or to copy a number."),
+        "Open the table from a plot's menu, for lines that are too close to tell apart or to copy a number."),
     "comparison run": Word(
         "The reference is the dashed line: the earlier run that differs least, or the one that you pin.",
         "Where the accuracy lies above another run's line, this run is ahead.",

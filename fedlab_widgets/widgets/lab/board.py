@@ -44,8 +44,8 @@ REFRESH = 5.0             # seconds between snapshots
 ASKED = {"convergence": ("convergence", "primary metric", "worst client"), "loss": ("convergence",),
          "gap": ("demographic parity", "equal opportunity", "equalised odds", "confidence interval"),
          "clients": ("worst client",),
-         "disparity": ("disparity decomposition", "unique", "redundant", "masked", "bits", "band"),
-         "rates": ("disparity decomposition", "unique", "redundant", "masked", "bits", "band"),
+         **dict.fromkeys(("rates", "disparity", "advice"),
+                         ("disparity decomposition", "unique", "redundant", "masked", "bits", "band")),
          "communication": ("communication", "codec"), "bought": ("communication", "codec"), "kinds": ("communication",),
          "updates": ("round picture",), "path": ("path of the model",),
          "epsilon": ("epsilon", "delta")}   # what each plot's title opens
@@ -91,7 +91,7 @@ class Board(anywidget.AnyWidget):
         self._status: dict = {"state": "idle", "text": "", "done": 0.0, "left": None, "headlines": [], "privacy": "",
                               "old": "", "kinds": []}
         self.on_advice: Callable[[dict[str, Any]], object] | None = None   # runs the experiment with these changes
-        self.shows_choices = False   # whether a page shows the bits over rounds
+        self.shows_choices = False   # whether a page shows the advice
         self.picture_width = 700     # in pixels, as a page last said
         self._language = language()
         self._said = True

@@ -51,7 +51,7 @@ class Findings:
                 each.reasons.append(post_processing_note())
             elif any(clause.is_finding and _rests_on_few_rounds(pair, clause.metric) for clause in each.clauses):
                 each.reasons.append(few_evaluations_note())
-        return {"rounds": pair.rounds, "card": _card(difference.leading), "sentences": sentences, "arrows": arrows}
+        return {"rounds": pair.rounds, "plot": _plot(difference.leading), "sentences": sentences, "arrows": arrows}
 
     def _gap_effects(self, rounds: tuple[int, int]) -> dict[int, Effect]:
         """As `Pair.client_effects`, for the size of each client's parity gap."""
@@ -65,12 +65,14 @@ class Findings:
         return effects
 
 
-def _card(leading: Iterable[str]) -> str:
-    """The tile that shows the first of these metrics. What ε has cost shows in the one after it."""
+def _plot(leading: Iterable[str]) -> str:
+    """The key in plots.js of the picture of the first of these metrics. What ε has cost shows in the one after it."""
     metric = next((name for name in leading if name != "epsilon"), "")
     if metric in BYTE_COLUMNS:
-        return "communication"
-    return "disparity" if metric in (*DISPARITIES, "worst_client", "worst_group") else "convergence"
+        return "bought"
+    if metric in DISPARITIES:
+        return "rates"
+    return "clients" if metric == "worst_client" else "convergence"
 
 
 def _rests_on_few_rounds(pair: Pair, name: str) -> bool:

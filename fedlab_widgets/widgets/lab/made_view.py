@@ -1,4 +1,4 @@
-"""What a model makes, beside the stage while it learns: samples, text or a prompt. Hidden for other models."""
+"""What a model makes, while it learns: samples, text or a prompt. Hidden for other models."""
 
 from __future__ import annotations
 

@@ -61,7 +61,7 @@ CURVE = 30  # points of the privacy curve that one flush computes: an accountant
 
 
 class Advice(NamedTuple):
-    """The sentence under the plots, and the scope and changes of the thresholds that it suggests, if any."""
+    """What the decomposition means, and the scope and changes of the thresholds that it suggests, if any."""
 
     text: str = ""
     scope: str = ""

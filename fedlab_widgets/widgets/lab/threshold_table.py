@@ -1,4 +1,4 @@
-"""The table under the enlarged decomposition: what each kind of thresholds gains and costs."""
+"""The table of the advice: what each kind of thresholds gains and costs."""
 
 from __future__ import annotations
 

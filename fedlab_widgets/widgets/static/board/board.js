@@ -1,14 +1,15 @@
 // The board: the buttons and the stage at the left; the runs, the sentence, the tiles and one large picture at the right.
 // uPlot (MIT, see uplot/LICENSE), store.js and the other scripts of this folder precede this file in one module.
 
+const CARD_OF = { rates: "disparity", clients: "disparity", bought: "communication" };   // by the plot that leads
 const standalone = new Set();   // the views outside the lab; the first one shows its errors
 const axes = () => ({
   rounds: { unit: translate("round"), entry: translate("by round") }, mb: { unit: "MB", entry: translate("by MB") },
   seconds: { unit: "s", entry: translate("by seconds") }, time: { unit: translate("time"), entry: translate("by virtual time") } });
 
 function cards(st, env, model, fairness) {
-  const [metric, losses, rates, parts, gap, clients, bought, bytes, kinds, epsilon, arrows, route] = [convergence, loss, groupRates, decomposition,
-    groupGap, clientSpread, metricByBytes, communication, messageKinds, privacyBudget, updates, modelPath].map((plot) => plot(st, env, model));
+  const [metric, losses, rates, parts, gap, advice, clients, bought, bytes, kinds, epsilon, arrows, route] = [convergence, loss, groupRates, decomposition,
+    groupGap, thresholdAdvice, clientSpread, metricByBytes, communication, messageKinds, privacyBudget, updates, modelPath].map((plot) => plot(st, env, model));
   const offered = (...plots) => plots.filter((plot) => plot.offered());
   const waiting = () => (underWay(st) ? translate("Waiting for the first evaluation.")
     : st.run.title ? translate("The run ended before its first evaluation.") : translate("Press Start to train."));
@@ -21,7 +22,7 @@ function cards(st, env, model, fairness) {
     return parts.offered() || env.only ? [] : views().filter(isResult);
   }
   function middle() {
-    const plots = [...offered(rates, parts, gap, clients), ...views().sort((a, b) => isResult(b) - isResult(a))];
+    const plots = [...offered(rates, parts, gap, clients, advice), ...views().sort((a, b) => isResult(b) - isResult(a))];
     const unshown = plots.filter((plot) => plot.key !== own()[0]?.key);
     return unshown.length ? unshown : [recorded(env.view.now.loss) ? { ...losses, title: losses.name } : clients];
   }
@@ -55,7 +56,7 @@ function cards(st, env, model, fairness) {
     { key: "privacy", title: translate("Privacy spent"), plots: () => offered(epsilon), tile: spent, was: spentAt, headline: spent,
       rewound: (i) => ["", "", known(at(env.view.now.epsilon, i)) ? translate("ε = {epsilon} so far. At the end: {guarantee}",
         { epsilon: significant(at(env.view.now.epsilon, i)), guarantee: st.say.privacy }) : st.say.privacy] },
-    { key: "convergence", place: 0, title: translate("Convergence"), plots: () => offered(metric, losses),
+    { key: "convergence", place: 0, title: translate("Convergence"), plots: () => offered(metric, losses, ...(env.inside && !env.only ? [route] : [])),
       headline: () => headline(0, lead().label), rewound: (i) => [lead().label, metricAt(env.view.now, i)],
       was: (run, i) => (st.sharedCurve(run.run) === lead() ? metricAt(run, i) : "") },
     { key: "disparity", place: 1, title: translate("Disparity"), plots: middle, control: fairness.criterion, advice: fairness.node, hint,
@@ -98,8 +99,7 @@ function makeFairness(model) {
     if (listed !== (listed = JSON.stringify([choices, advice[1]]))) {
       table.replaceChildren(...(choices ? [choicesTable(model, choices, advice[1])] : []));
     }
-    node.hidden = !advice[0] || !isShown;
-    node.style.visibility = rewound ? "hidden" : "";   // it is about the last round
+    node.hidden = !advice[0] || !isShown || rewound;   // it is about the last round
   }
   return { criterion, node, draw };
 }
@@ -139,10 +139,10 @@ function makeFoot(model, env) {
 function render({ model, el }) {
   sentences = model.get("sentences") || {};
   const st = makeStore(), root = tag("section", { class: "flb", "aria-label": translate("Live results") });
-  const env = { axis: "rounds", askedAxis: "rounds", view: viewOf(st, "rounds"), colours: null, at: null, who: -1,
+  const env = { axis: "rounds", askedAxis: "rounds", view: viewOf(st, "rounds"), colours: null, at: null, who: -1, lead: "",
     only: null, round: null, cut: null, inside: false,   // cut: the row of the slider's round
     controls: () => model.get("controls") ?? {},
-    toggleInside: () => { model.set("inside", !env.inside); model.save_changes(); schedule(); },
+    toggleInside: () => { model.set("inside", !env.inside); model.save_changes(); look.focus(); schedule(); },
     group: `flb-sync-${++serial}`, redraw: schedule, help: (plot) => model.get("told")[plot.key] || plot.about };
   const foot = makeFoot(model, env), fairness = makeFairness(model), runs = makeRunMenus(model, st, env), vary = env.vary = makeVary(model, env);
   const staged = new Proxy({}, { get: (_, name) => (vary.isShown ? vary.store : st)[name] }), stage = makeStage(model, staged, env);
@@ -153,7 +153,7 @@ function render({ model, el }) {
   const look = action(translate("Updates"), env.toggleInside,
     { class: "flb-look", title: translate("Show the clients' updates and the path of the model") });
   const lost = tag("p", { class: "flb-lost", role: "alert", hidden: "" }), problem = lost.cloneNode(), sentence = makeSentence(model, st, env);
-  let frame = 0, draws = 0, pointing = 0, lead = "", askedLead = "";
+  let frame = 0, draws = 0, pointing = 0, askedLead = "";
 
   env.pointed = (i) => {
     env.at = known(i) ? i : null;
@@ -175,12 +175,12 @@ function render({ model, el }) {
     if (env.only.has("client")) large.after(stage.detachClient());
   }
   // The card of a run's own picture, or of the comparison's leading metric. The former one stays open
-  // until the first round of a new run has been compared.
+  // while the slider moves, and until the first round of a new run has been compared.
   function leading() {
     if (vary.isShown) return "convergence";
     const isAwaited = underWay(st) && st.run.against;
-    lead = findingsOf(st, env)?.card ?? (isAwaited ? lead : "convergence");
-    return (all.at(-1).chosen() && "own") || lead;
+    if (env.cut === null) env.lead = findingsOf(st, env)?.plot ?? (isAwaited ? env.lead : "");
+    return (all.at(-1).chosen() && "own") || CARD_OF[env.lead];
   }
   // In a box of `Lab.view`, the named cards stand side by side. In the lab, the tiles choose one.
   function drawCards() {
@@ -227,7 +227,7 @@ function render({ model, el }) {
     root.classList.toggle("flb-old", Boolean(st.say.old));
     drawCards();
     const disparity = pictures.find(({ key }) => key === "disparity");
-    fairness.draw(st, env.cut !== null, root.dataset.open === "disparity" && disparity.chosen().key === "disparity");
+    fairness.draw(st, env.cut !== null, !disparity.node.hidden && disparity.chosen().key === "advice");
     sentence.draw();
     tellOthers(root, env);
     Object.assign(root.dataset, { state: st.say.state, gaps: st.gaps, seq: st.seq ?? -1, run: st.run.number,

@@ -71,11 +71,13 @@ function paint(canvas, size, chance, points, colours) {
 
 // ---- all of it ---------------------------------------------------------------------------------------------------
 
+const HEADINGS = 72;   // pixels above the pictures
+
 // Sides of the large picture and of n small ones, and how many of these stand in a row: about 300 px high with the
 // words, which stand at the right where there is room.
-function sizes(n, wide) {
+function sizes(n, wide, high) {
   if (wide < NARROW) return [Math.min(wide, 290), ...fit(n, wide, 230)];
-  const large = Math.round(Math.max(Math.min(0.45 * wide, innerHeight - 580, 360), wide < 480 ? 0.45 * wide : 196));
+  const large = Math.round(Math.max(Math.min(0.4 * wide, high, 360), wide < 480 ? 0.45 * wide : 196));
   const words = fit(n, wide - large - 2 * GAP - 190, large)[0] >= 1.5 * LEAST ? 190 : 0;
   return [large, ...fit(n, wide - large - 2 * GAP - words, large)];
 }
@@ -102,7 +104,7 @@ function render({ model, el }) {
   all.append(figure, clients, tag("div", { class: "flb-words" }, key, said));
   root.append(all);
   el.append(root);
-  let frame = 0, buttons = [], drawn = "", round = null, wide = 0;   // round: of the board's slider
+  let frame = 0, buttons = [], drawn = "", round = null, wide = 0, high = 0;   // round: of the board's slider
 
   let colours = null;   // looked up once per theme, because that makes the browser restyle the page
 
@@ -151,7 +153,7 @@ function render({ model, el }) {
     if (!colours) root.dataset.theme = isDark() ? "dark" : "light";
     colours ??= { labels: [colour("--flb-blue"), colour("--flb-orange")], ground: colour("--flb-card"),
       ink: `rgb(${colour("--flb-fg")})`, edge: `rgb(${colour("--flb-card")})` };
-    const [size, each, columns] = sizes(scene.clients.length, wide);
+    const [size, each, columns] = sizes(scene.clients.length, wide, high);
     figure.style.width = `${size}px`;
     small.style.gridTemplateColumns = `repeat(${columns}, ${each}px)`;
 
@@ -193,7 +195,13 @@ function render({ model, el }) {
 
   const later = () => { frame = frame || requestAnimationFrame(draw); };
   const back = (e) => { if (e.key === "Escape" && model.get("chosen") !== null) { e.preventDefault(); choose(null); } };
-  const unguard = guardKeys(root), unwatch = watchTheme(() => { colours = null; later(); }), sized = new ResizeObserver(() => { wide = all.clientWidth; later(); });
+  const unguard = guardKeys(root), unwatch = watchTheme(() => { colours = null; later(); });
+  const sized = new ResizeObserver(() => {
+    const panel = root.closest(".fl-side");   // in a lab, it has the size of the large picture
+    if (panel && !high) sized.observe(panel);
+    [wide, high] = [all.clientWidth, panel ? panel.clientHeight - HEADINGS : 0];
+    later();
+  });
   root.addEventListener("keydown", back);
   all.addEventListener("fedlab-round", ({ detail }) => {
     if (round !== (round = detail.round)) { cancelAnimationFrame(frame); draw(); }

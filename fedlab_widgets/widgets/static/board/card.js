@@ -2,7 +2,7 @@
 // The plot is a run's over its rounds (round_canvas.js), or the curves' against a varied control (curve_canvas.js).
 //   card.key, card.title, card.plots() -> those offered, the default first; card.place is its index among the curves' cards
 //   card.headline() -> [label, value, note, text]; card.rewound(i) -> [label, value, text] at the slider's row
-//   card.control stands beside the menu, and card.advice beneath the plot; card.hint(plot) is a sentence above it
+//   card.control stands beside the menu, and card.advice is shown by one of its plots; card.hint(plot) is a sentence above it
 // A plot with `html` needs no canvas; one with `about` is a method's own view, and replaces the headline.
 
 // [label, value, note, text] of the round that is shown.
@@ -33,7 +33,7 @@ function makeCard(card, st, env) {
   const picked = new Map(), last = {};   // last: what each part showed, so that it is rebuilt only when that changes
   const changed = (part, now) => last[part] !== now && (last[part] = now, true);
   const offered = () => (showsCurves() ? curves.plots() : card.plots());
-  const chosen = (plots = offered()) => plots.find((p) => p.key === picked.get(showsCurves())) || plots[0];
+  const chosen = (plots = offered()) => plots.find((p) => p.key === (picked.get(showsCurves()) ?? env.lead)) || plots[0];
 
   // The menu shows the plot's name. Its other entries act, and leave that in place.
   function drawMenu(plots) {

@@ -68,7 +68,7 @@ function convergence(st, env) {
   const p = () => env.colours, curves = () => st.run.curves, lead = () => curves()[0];
   const onPrimary = () => ["accuracy", "mean_client"].includes(lead().field);
   const constant = () => (lead().field === "accuracy" ? st.run.majority : null);
-  // Without groups, the middle card already shows the clients.
+  // Without groups, the Disparity tile already shows the clients.
   const withWorst = () => onPrimary() && st.run.groups.length > 1 && (!evaluated(env) || recorded(env.view.now.worst_client));
   const marked = () => env.view.now.clients[(st.run.ids || []).indexOf(env.marked)];
   const data = (v) => [withWorst() ? v.now.worst_client : null, curves()[1] && v.now[curves()[1].field], v.now[lead().field]]
@@ -132,7 +132,7 @@ function groupRates(st, env, model) {
   }
   let told = 0;
   return {
-    key: "rates", name: translate("Rates by group"), title: translate("Rates by group"), offered: () => Boolean(drawing()),
+    key: "rates", name: translate("Rates by group"), title: translate("Disparity decomposition"), offered: () => Boolean(drawing()),
     get html() { return drawing().html; },
     hint: () => (known(drawing().round) && drawing().round !== env.round ? translate("Round {round}", drawing()) : ""),
     // The kernel lays the text out for the room that there is.
@@ -270,6 +270,13 @@ function groupGap(st, env) {
     cells: (v, i) => [gapText(st, v.now.apart[i]),
       ...interval(known(v.now.apart_lo[i]) ? between(v.now.apart_lo[i], v.now.apart_hi[i]) : "–")],
   };
+}
+
+// What the decomposition means, and what thresholds would give. board.js fills it, because it has buttons.
+function thresholdAdvice(st, env) {
+  return { key: "advice", name: translate("Advice"), title: translate("Disparity decomposition"), html: "",
+    offered: () => st.run.criteria?.length > 0,
+    hint: () => (underWay(st) || env.cut !== null ? translate("The advice is for the last round of a run that has ended.") : "") };
 }
 
 // A band from each round's worst client to its best and, unless there are many, one line per client.

@@ -19,7 +19,7 @@ function makeTile(card, picture, st, env) {
 
   function write(name, [what, figure, ...notes], before = "") {
     put(title, name);
-    put(label, what);
+    put(label, what === name ? "" : what);
     put(value, figure);
     put(was, before === figure && before ? translate("same") : before && before !== "–" ? translate("was {value}", { value: before }) : "");
     node.title = notes.filter(Boolean).join("\n");
