@@ -43,6 +43,7 @@ class Federation:
         noise: Where noise is added: "clients", "server", both or neither.
         masked: Whether the server sees only the sum of the updates.
         connections: The present state of each real site. It is not recorded.
+        skewed: The mix that the partition skews: "labels", "groups", or "" if it states neither. It is not recorded.
     """
 
     count: int
@@ -60,6 +61,7 @@ class Federation:
     noise: frozenset[str] = frozenset()
     masked: bool = False
     connections: Sequence[Connection] = ()
+    skewed: str = ""
 
 
 @dataclass(frozen=True)

@@ -30,8 +30,7 @@ sans-serif);padding:8px clamp(0px,2%,10px);box-sizing:border-box}
 .fl-fair *{box-sizing:border-box}.fl-fair p{margin:0 0 8px}.fl-fair .lead{font-size:1.15em;font-weight:600}
 .fl-fair .big{font-weight:600;line-height:1.1;font-size:clamp(1.1em,12cqi,2em)}
 .fl-fair :is(p,ul,h4,.wide){max-width:46rem}.fl-fair h4{font-size:1em;font-weight:600;margin:8px 0 4px}
-.fl-fair .pair{display:flex;flex-wrap:wrap;gap:8px 32px;align-items:flex-start}.fl-fair .pair>*{flex:1 1 30rem;
-min-width:0;max-width:46rem}.fl-fair .figures{display:flex;flex-wrap:wrap;gap:4px 24px}
+.fl-fair .figures{display:flex;flex-wrap:wrap;gap:4px 24px}
 .fl-fair .wide{overflow-x:auto;margin-bottom:14px}.fl-fair table{border-collapse:collapse;table-layout:auto;
 width:100%;font-size:.93em;font-variant-numeric:tabular-nums;color:inherit}
 .fl-fair caption{text-align:left;font-weight:600;padding:4px 0;
@@ -71,14 +70,10 @@ def standing(reading: Reading) -> str:
     return STYLE + framed(f"{headline(reading)}<p class=figures>{each}</p>")
 
 
-def moving(reading: Reading, scale: float | None = None) -> str:
-    """What a split moves: the parts with their meaning, and beside them the clients. Needs the style of `standing`."""
-    return framed(f"<div class=pair><div>{parts(reading, scale)}</div><div>{by_client(reading)}</div></div>")
-
-
 def details(reading: Reading) -> str:
-    """The overall rates and the report in sentences. Needs the style of `standing`."""
-    return framed(overall(reading), said(reading, (reading.verdict, *reading.details)))
+    """The report behind a drawing of the rates: its numbers and sentences. Needs the style of `standing`."""
+    return framed(overall(reading), by_client(reading), parts(reading, None),
+                  said(reading, (reading.verdict, *reading.details)))
 
 
 def framed(*pieces: str) -> str:

@@ -265,14 +265,15 @@ class Run(StoredRun, MemberHints):
         clients in up to 40 rounds, from a random sketch of 64 numbers, so its lengths are approximate.
 
         Args:
-            name: "convergence", "disparity", "communication", "communication_by_kind", "accuracy_per_mb", "epsilon",
+            name: "convergence", "rates" (each group's selection rate, overall and at each client, above the bits),
+                "disparity" (bits over rounds), "communication", "communication_by_kind", "accuracy_per_mb", "epsilon",
                 "partition", "clients", "hull", "gains", "remedy" (the effect and cost of a fairness mitigation,
                 compared with the run without it in the same folder), "round" (the clients' updates as arrows), "path"
                 (the global model's path, with the clients' endpoints), "confusion" and "roc" (of the samples of
                 `predict()`, with the model of `selected_round` if there is one), "clipping" (the gradients that DP-SGD
                 clips, by class and group), or a key of `views`.
             x: For figures over rounds: "rounds", "MB", "seconds" or "time" (virtual).
-            round: For "round" and "path": the round to show. Defaults to the last one.
+            round: For "rates", "round" and "path": the round to show. Defaults to the last one.
 
         Returns:
             A figure. Its `data` are the plotted values, and `save` writes PDF, SVG, PNG or HTML with a CSV beside it.

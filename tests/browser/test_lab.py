@@ -89,6 +89,7 @@ def headline(panel) -> str:
 
 
 def atoms(panel) -> dict[str, float]:
-    text = panel.locator("svg.atoms").get_attribute("aria-label").replace("below ", "")
-    return {name: float(re.search(rf"{name} ([\d.]+) bits", text)[1])
-            for name in ("redundant", "unique", "masked")}
+    tips = panel.locator(".fl-chart title").all_text_contents()
+    tips = tips[max(i for i, tip in enumerate(tips) if tip.startswith("Male:")):]   # of the chosen partition
+    found = {match[1]: float(match[2]) for tip in tips if (match := re.match(r"(\w+): ([\d.]+) bits", tip))}
+    return {"redundant": 0.0, "unique": 0.0, "masked": 0.0} | found

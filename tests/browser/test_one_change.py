@@ -13,7 +13,7 @@ from fedlab_widgets.drawing.theme import LIGHT
 
 from ..regenerate.labs import LABS, statements_of
 from ..widgets.data.test_code_for_files import CSV
-from .page import OUT_OF_SIGHT, UNREADABLE
+from .page import OUT_OF_SIGHT, POSITION, UNREADABLE
 from .test_axe import NAMELESS, serious
 
 expect = pytest.importorskip("playwright.sync_api").expect
@@ -70,9 +70,15 @@ def check_screen(page):
 
 
 def on_stage(page):
-    """Each client's accuracy in percent, and the sign of its gain."""
-    texts = page.page.locator("[data-result]").all_text_contents()
-    return [(int(re.match(r"\d+", text)[0]), bool({*text} & {*"▲△"}) - bool({*text} & {*"▼▽"})) for text in texts]
+    """The percentages on each client's card: its accuracy, and that in the reference if it is compared."""
+    stage, found = page.page.locator(".flb-stage"), []
+    for client in range(10):
+        stage.hover(position=stage.evaluate(POSITION, client))
+        expect(stage.locator(".flb-scene-card")).to_contain_text(f"Client {client}")
+        found.append([*map(float, re.findall(r"(\d+\.\d)%", stage.locator(".flb-scene-card").inner_text()))])
+    page.page.mouse.move(0, 0)
+    expect(stage.locator(".flb-scene-card")).to_be_hidden()
+    return found
 
 
 def recorded(page, round):
@@ -81,13 +87,9 @@ def recorded(page, round):
                                   "for run in (lab.board.runs()[0], lab.board.reference())])"))
 
 
-def check_stage(page, round, same_clients=True, is_constant=False):
-    for (shown, sign), now, before in zip(on_stage(page), *recorded(page, round), strict=True):
-        assert abs(shown - 100 * now) <= 0.51
-        if not same_clients or (is_constant and now > before):
-            assert sign == 0
-            continue
-        assert abs(now - before) < 0.0051 if sign == 0 else sign * (now - before) > 0.0049
+def check_stage(page, round, same_clients=True):
+    for shown, now, before in zip(on_stage(page), *recorded(page, round), strict=True):
+        assert shown == pytest.approx([100 * now, 100 * before][:1 + same_clients], abs=0.051)
 
 
 def test_six_runs_in_a_row(lab):
@@ -112,15 +114,11 @@ def test_six_runs_in_a_row(lab):
         menu, entry = [*choices.items()][-1]
         expect(find(".flb-against")).to_contain_text(re.compile(f"^{menu}: .* → {entry}.*“{reference}”"))
         if entry == "Reweighing":
-            expect(find(".flb-results select")).to_have_value("gap")
             expect(find(".flb-against [data-good=true]")).to_contain_text("gap")
             continue
-        check_stage(page, 6, same_clients=entry != "Dirichlet", is_constant=entry == "Sign flipping")
+        check_stage(page, 6, same_clients=entry != "Dirichlet")
         if entry == "Dirichlet":
             expect(find(".flb-against")).to_contain_text("Clients are not compared")
-            few = json.loads(page.kernel("print([c['held_out'] for c in lab.board.runs()[0].clients])"))
-            smallest = find("[data-result]").all_text_contents()[few.index(min(few))]
-            assert "±" in smallest or f"% of {min(few)}" in smallest
     assert min(box.bounding_box()["width"] for box in find(".flb-plots .u-over").all()) > 330
 
     find(".flb-slider").fill("3")
@@ -189,7 +187,7 @@ def test_lessons_have_the_same_lab(lab, lesson, control, value):
 def test_the_what_if_panel_of_lesson_11_is_readable(cell):
     page = cell("import fedlab_widgets as fl\nfl.WhatIf.of(fl.run(fl.Experiment(rounds=2), progress=False))", 1366, 768)
     page.command("filebrowser:activate")
-    page.page.locator(".fl-what-if .atoms").first.wait_for()
+    page.page.locator(".fl-what-if .fl-chart").first.wait_for()
     page.settle()
     assert page.page.locator(".fl-what-if").first.evaluate(UNREADABLE) == {}
 

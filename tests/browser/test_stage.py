@@ -80,9 +80,9 @@ def drag(page, slider, share):
 
 def test_the_partition_slider_changes_the_stage_before_training(page):
     find = open_lab(page)
-    before = find(".flb-scene").text_content()
+    before = find(".flb-scene").inner_html()
     drag(page, find(".fls input[type=range]"), 1.05)
-    expect(find(".flb-scene")).not_to_have_text(before)   # while the button is still down
+    expect(find(".flb-scene")).not_to_have_js_property("innerHTML", before)   # while the button is still down
     page.page.mouse.up()
     page.until_in_kernel("lab.experiment.partition.alpha == 100 and lab.run is None")
     sizes = page.kernel("from fedlab_widgets.widgets.state.settings.partition_preview import Preview\n"
@@ -143,7 +143,7 @@ def test_the_stage_and_all_plots_follow_the_round_slider(page):
     for i in (1, 3, 0, 4):
         find(".flb-slider").fill(str(i + 1))
         expect(find(".flb-stage")).to_have_attribute("data-round", str(i + 1))
-        expect(find(".flb-scene text.card")).to_have_text([str(client) for client in sorted(cohorts[i])])
+        expect(find(".flb-scene text.ink:not(.large)")).to_have_text([str(client) for client in sorted(cohorts[i])])
         expect(find("[data-card=convergence] .flb-value strong")).to_have_text(accuracy[i])
         expect(find(".flb-legend [data-name=redundant] b")).to_have_text(f"{redundant[i]:.3f}")
         expect(find(".flb-legend [data-name=upload] b")).to_have_text(f"{uploaded[i] / 1e3:.3g} kB")

@@ -1,7 +1,6 @@
 """The picture of a federation."""
 
 import math
-import re
 from dataclasses import replace
 from itertools import combinations, product
 from xml.etree import ElementTree
@@ -9,12 +8,15 @@ from xml.etree import ElementTree
 import numpy as np
 import pytest
 
+import fedlab_widgets as fl
 from fedlab_widgets.core.federation import Exchange, Federation, Mix, described, hierarchy
 from fedlab_widgets.core.language import speaking
 from fedlab_widgets.drawing.stage.mixes import shares
 from fedlab_widgets.drawing.stage.shapes import LOCK, REJECTED, SHIELD
 from fedlab_widgets.drawing.stage.stage import HEIGHT, WIDTH, Stage
 from fedlab_widgets.drawing.stage.style import COLOURS
+from fedlab_widgets.drawing.theme import GROUPS
+from fedlab_widgets.parts.partition.base import skewed_mix
 
 FORMS = ["star", "peers", "tree", "vertical"]
 
@@ -81,9 +83,9 @@ def test_zero_bytes_have_no_link():
 
 def test_only_what_is_known_is_claimed():
     f, million = federation(7), federation(10**6)
-    assert "kept 5 of 7" in words(f, exchange(f, rejected=frozenset([1, 2])))
+    assert "kept 5" in words(f, exchange(f, rejected=frozenset([1, 2])))
     assert "kept" not in str(words(f, exchange(f)) + words(million, exchange(million, rejected=frozenset())))
-    assert "mean" in str(words(f, exchange(f, exact=False))) and "mean" not in str(words(f, exchange(f)))
+    assert ["mean" in str(Stage(f).states(exchange(f, exact=exact))) for exact in (False, True)] == [True, False]
     assert "992 of 1,000,000 shown" in words(million, None)
 
 
@@ -102,20 +104,36 @@ def test_roles_and_states():
     assert [target[4] for target in stage.targets(e)] == ["included", "malicious", "included", "excluded", "server"]
     assert stage.states(e) == {"4.5 kB up, 23.6 kB down": [0], "rejected, 4.5 kB up, 23.6 kB down": [1]}
     with speaking("de"):
-        assert "4,5 kB" in str(words(f, e))
+        assert "4,5 kB" in str(stage.states(e))
 
 
 @pytest.mark.parametrize("classes", [2, 10, 11, 62, 100])
 def test_merged_classes_lose_no_samples(classes):
-    mix, = shares(federation(5, classes=classes))
+    mix = shares(federation(5, classes=classes))
     assert mix.values.shape == (5, min(classes, 10)) and mix.values.sum(1) == pytest.approx(1)
 
 
-@pytest.mark.parametrize("share", [0, 10, 25, 40, 50])
-def test_a_crowds_strip_shows_the_skew(share):
-    mix, = shares(federation(1000, labels=Mix("ab", [[share, 100 - share], [100 - share, share]] * 500)))
-    heights = re.findall(r"V(\d+)h", parsed(mix.strip(0, 100, 100))[0][1].get("d"))
-    assert [*map(int, heights)] == [100 - share] * 25 + [share] * 25
+@pytest.mark.parametrize(("partition", "names"), [
+    (fl.Dirichlet(), ["class 0", "class 1"]), (fl.ByGroup(), ["a", "b"]), (fl.IID(), ["a", "b"]),
+    (fl.Reuse(of=fl.Shards()), ["class 0", "class 1"])])
+def test_the_ring_shows_the_mix_that_the_partition_skews(partition, names):
+    f = federation(2, groups=Mix("ab", [[1, 3], [3, 1]]), skewed=skewed_mix(partition))
+    assert shares(f).names == names and shares(replace(f, groups=None)).names == ["class 0", "class 1"]
+
+
+def test_a_wedge_or_in_a_crowd_a_core_has_the_share_of_its_class():
+    few, crowd = (shares(federation(count, labels=Mix("ab", [[1, 3]] * count))) for count in (2, 1000))
+    assert [each.get("d") for each in parsed(few.pies([(0, 0, 10)]))] == [
+        "M0 0 0 -10A10.0 10.0 0 0 1 10 -0z", "M0 0 10 -0A10.0 10.0 0 1 1 -0 -10z"]
+    whole, core = parsed(crowd.pies([(0, 0, 10)]))
+    assert "a10 " in whole.get("d") and "a8.7 " in core.get("d") and core.get("class") == "l1"
+
+
+def test_the_only_numbers_are_ids_and_who_did_not_count_is_pale():
+    f = federation(4, labels=Mix("ab", [[1, 3]] * 4), malicious=frozenset([1]))
+    assert [said for said in words(f, exchange(f)) if any(map(str.isdigit, said))] == [*"0123"]
+    clients = Stage(f).marks(exchange(f, cohort=frozenset([0, 1, 2]), rejected=frozenset([1])))[-6:-2]
+    assert [('"pale"' in each, "attacker" in each) for each in clients] == [(0, 0), (1, 1), (0, 0), (1, 0)]
 
 
 @pytest.mark.parametrize("form", FORMS)
@@ -133,7 +151,8 @@ def luminance(colour):
 @pytest.mark.parametrize("theme", [0, 1])
 def test_contrast(theme):
     pairs = [(ink, ground, 4.5) for ink in ("ink", "soft", "honest", "attacker") for ground in ("panel", "card")]
-    pairs += [(f"{kind}{i}", f"{kind}{i + 1}", 2) for kind, count in (("l", 9), ("g", 3)) for i in range(count)]
+    pairs += [(f"l{i}", f"l{i + 1}", 2) for i in range(9)] + [("s0", "s1", 2)]
+    pairs += [(group, "card", 4.5) for group in GROUPS]   # they label lines, and a gap parts their wedges
     for *names, least in pairs:
         dark, light = sorted(luminance(COLOURS[name][theme]) for name in names)
         assert light / dark >= least, names

@@ -3,136 +3,92 @@
 from __future__ import annotations
 
 import math
-from typing import NamedTuple
 
 from ...core.federation import Federation
 from ...core.language import numerals, translate
 from ..text_width import text_width
-from .mixes import mix_key, shares
+from .mixes import shares
 from .shapes import box, fitted, path, placed, text
 from .style import HEIGHT, MARGIN, WIDTH
 
-ROOMY, FEW = 12, 30   # the most clients with wide links, and with a link and bars of their own
-SERVER = 42   # its radius
-CROWD_WIDTH = 260
+ROOMY, FEW = 12, 30   # the most clients with wide links and names, and with a link and an ID of their own
+SERVER = 36   # its radius
+NAMED = 42   # the least width of a name beneath a client
+HOLE = 0.62   # of a ring's radius
 INNER = WIDTH - 2 * MARGIN
-BLOCK, ROW_BLOCK, SHORT_RESULT = 90, 102, 42   # widths beside a client: of lines, of a single line, and of its result
-
-
-class Slot(NamedTuple):
-    """Where a client's result is written: the anchor, "start", "end" or "" for centred, and the width."""
-
-    at: complex
-    align: str
-    room: float
 
 
 class Layout:
-    """The centre (`at`) and `radius` of each client by ID, the `server`'s centre, and the static `backdrop`.
-
-    Clients have one of the `slots` if there is room for text beside them.
-    """
+    """The centre (`at`) and `radius` of each client by ID, the `server`'s centre, and the static `backdrop`."""
 
     def __init__(self, federation: Federation):
         f = self._federation = federation
         self.at: dict[int, complex] = {}
         self.radius: dict[int, float] = {}
-        self.slots: dict[int, Slot] = {}
         self.numbered: set[int] = set()   # the clients whose ID is written inside their symbol
         self.crowded = len(f.ids) > FEW
-        self._mixes = [] if f.form == "vertical" else shares(f)
-        self._bars_height = sum(mix.thickness + 2 for mix in self._mixes)
-        self._largest = max([0, *f.sizes])
-        key, height = mix_key(self._mixes)
+        self.mix = shares(f)
+        key, height = self.mix.key() if self.mix else ("", 0)
         self.backdrop = placed(14j, key)
-        self._top, self._bottom = 9.0 + height, HEIGHT - 44.0
-        if self.crowded:
-            self._strips(CROWD_WIDTH if f.form == "star" else INNER - 120)
-        self._height = self._bottom - self._top
-        self.server = complex(WIDTH / 2, self._top + self._height / 2)
+        self._largest = max([0, *f.sizes])
+        self._top, self._bottom = 10.0 + height, HEIGHT - 56.0
+        self.server = complex(WIDTH / 2, (self._top + self._bottom) / 2)
+        self.clearing = 0.0   # the free height above and below the server, within a crowd
         if not f.ids:
             return
         if f.form == "tree":
             self._leaves()
-        elif self.crowded and f.form == "peers":
-            self._necklace()
         elif self.crowded:
-            self.server = complex(WIDTH - MARGIN - SERVER, self.server.imag)
-            self._grid([*range(len(f.ids))], self._top, CROWD_WIDTH, len(f.ids))
+            self._lanes()
         elif f.form == "vertical":
             self._parties()
         else:
-            self._arcs()
+            self._circle()
 
     def _seat(self, index: int, at: complex, largest: float) -> float:
         f = self._federation
         share = f.sizes[index] / self._largest if self._largest else 1
-        radius = max(largest * math.sqrt(share), min(3.0, largest / 3), 1.3)
+        radius = max(largest * math.sqrt(share), min(3.0, largest / 3), 1.1)
         self.at[f.ids[index]], self.radius[f.ids[index]] = at, radius
         return radius
 
     def _number(self, index: int, otherwise: complex | None) -> None:
         client = self._federation.ids[index]
-        if self.radius[client] >= (8 if client < 10 else 10):
+        if self.radius[client] >= (11 if client < 10 else 14):
             self.numbered.add(client)
         elif otherwise:
-            self.backdrop += text(otherwise, str(client), "ink bold")
+            self.backdrop += text(otherwise, str(client))
 
-    def _bars(self, index: int, centre: complex, width: float) -> None:
-        corner = centre - complex(width, self._bars_height - 2) / 2
-        for mix in self._mixes:
-            self.backdrop += mix.bar(index, corner, width)
-            corner += 1j * (mix.thickness + 2)
+    def _around(self, turn: float, inset: float) -> complex:
+        """A point of an ellipse around the server, clockwise from the top, so far within the drawing's edges."""
+        across, down = WIDTH / 2 - 4 - inset, (self._bottom - self._top) / 2 - inset
+        return self.server + complex(across * math.sin(math.tau * turn), -down * math.cos(math.tau * turn))
 
-    def _strips(self, width: float) -> None:
-        for mix in reversed(self._mixes):
-            height = 4 * mix.thickness + (6 if self._mixes[1:] else 22)
-            self.backdrop += mix.strip(complex(MARGIN, self._bottom - height), width, height)
-            self._bottom -= height + 6
+    def _circle(self) -> None:
+        """The clients around the server, with their names or IDs on the outside."""
+        f, count = self._federation, len(self._federation.ids)
+        largest, is_roomy = min(285 / count, 22), count <= ROOMY
+        names = fitted(f.names, min(740 / count, 110)) if is_roomy else []
+        for i in range(count):
+            turn = (i + 0.5) / count if count != 2 else i / 2   # two have more room above each other
+            at = self._around(turn, largest + (12 if is_roomy else 18))
+            radius = self._seat(i, at, largest)
+            way = (at - self.server) / abs(at - self.server)
+            self._number(i, None if names else at + way * (radius + 11))
+            if names:
+                half, side = text_width(names[i]) / 2 + 2, 1 if way.imag > 0.01 else -1
+                x = min(max(at.real, half), WIDTH - half)
+                self.backdrop += text(complex(x, at.imag + side * (radius + 10)), names[i])
 
-    def _arcs(self) -> None:
-        """A row for each client, on either side of the server, with its name, result and bars beside it."""
-        f = self._federation
-        rows, roomy = -(-len(f.ids) // 2), len(f.ids) <= ROOMY
-        step = min(self._height / rows, 90)
-        largest = min(step / 3 if f.form == "peers" else step / 2 - 1, 18 if roomy else 13)   # peers' links need room
-        beside = 1.3 * largest + 3   # clear of a triangle
-        reach = WIDTH / 2 - 6 - beside - (BLOCK if roomy else ROW_BLOCK)
-        names = fitted(f.names, BLOCK + 4 if roomy else ROW_BLOCK - SHORT_RESULT - 4)
-        for i in range(len(f.ids)):
-            side = 1 if i < rows else -1
-            y = side * (i % rows - (rows - 1) / 2) * step
-            at = self.server + complex(side * reach * math.sqrt(1 - (1.7 * y / self._height) ** 2), y)
-            self._seat(i, at, largest)
-            (self._block if roomy else self._row)(i, at + side * beside, side, names[i] if names else "")
-
-    def _block(self, index: int, edge: complex, side: int, name: str) -> None:
-        """The name, the result and the bars, one beneath the other."""
-        client, align = self._federation.ids[index], "start" if side > 0 else "end"
-        self._number(index, self.at[client] + side * (self.radius[client] + 7))
-        line = edge - 1j * (self._bars_height / 2 + (7 if name else 0))
-        if name:
-            self.backdrop += text(line, name, f"soft {align}")
-            line += 14j
-        self.slots[client] = Slot(line, align, BLOCK)
-        self._bars(index, line + complex(side * 32, 9 + self._bars_height / 2), 64)
-
-    def _row(self, index: int, edge: complex, side: int, name: str) -> None:
-        """The name, or the ID and the bars, and then the result, in one line."""
-        client, align = self._federation.ids[index], "start" if side > 0 else "end"
-        self.backdrop += text(edge, name or str(client), f"soft {align}")
-        if not name:
-            self._bars(index, edge + side * 37, 34)
-        self.slots[client] = Slot(edge + side * (ROW_BLOCK - SHORT_RESULT), align, SHORT_RESULT)
-
-    def _necklace(self) -> None:
-        n = len(self._federation.ids)
-        lanes = math.ceil(math.sqrt(n / 50))
-        largest = min(max(250 * lanes / n, 1.3), 9)
-        for i in range(n):
-            angle, inset = math.tau * (i + 0.5) / n, largest * (1 + 2.4 * (i % lanes)) + 2
-            self._seat(i, self.server + complex((190 - inset) * math.sin(angle),
-                                                (inset - self._height / 2) * math.cos(angle)), largest)
+    def _lanes(self) -> None:
+        """A crowd around the server, in several lanes."""
+        count = len(self._federation.ids)
+        lanes = math.ceil(math.sqrt(count / 12))
+        step = min(math.tau * (WIDTH / 2 - 4) / (count / lanes + math.tau * lanes), 22)
+        places = lanes * math.ceil(count / lanes)
+        for i in range(count):
+            self._seat(i, self._around((i + 0.5) / places, step * (0.5 + i % lanes)), 0.42 * step)
+        self.clearing = (self._bottom - self._top) / 2 - step * lanes
 
     def _grid(self, order: list[int], top: float, width: float, group: int) -> None:
         """Column by column, with a height that divides `group` clients evenly if a nearly square cell allows it."""
@@ -155,22 +111,18 @@ class Layout:
         queue = (client for client in below if client in index)
         order = [index[next(queue) if client in members else client] for client in f.ids]
         if self.crowded:
-            self._grid(order, self._bottom - 56, INNER, len(f.tree[0][0]) if below else len(order))
+            self._grid(order, self._bottom - 100, INNER, len(f.tree[0][0]) if below else len(order))
             return
         step = INNER / len(order)
-        largest, names = min(0.41 * step, 16), fitted(f.names, step - 4)
-        has_results = step >= SHORT_RESULT
+        largest, names = min(0.45 * step, 20), fitted(f.names, step - 4) if step >= NAMED else []
         for place, i in enumerate(order):
-            foot = complex(MARGIN + step * (place + 0.5), self._bottom - (30 if names and has_results else 16))
-            at = foot - 1j * (self._bars_height + largest + 4)
-            radius = self._seat(i, at, largest)
-            self._bars(i, foot - 0.5j * self._bars_height, min(0.82 * step, 62))
-            if not has_results:
-                self.backdrop += text(foot + 9j, str(f.ids[i]))
-                continue
-            self._number(i, at + radius + 9)
-            self.backdrop += text(foot + 9j, names[i]) if names else ""
-            self.slots[f.ids[i]] = Slot(foot + (23j if names else 9j), "", min(step, BLOCK))
+            foot = complex(MARGIN + step * (place + 0.5), self._bottom - 10)
+            self._seat(i, foot - 1j * (largest + 10), largest)
+            if step >= NAMED:
+                self._number(i, None if names else foot)
+                self.backdrop += text(foot, names[i]) if names else ""
+            elif step >= 18 or place % 2 == 0:
+                self.backdrop += text(foot, str(f.ids[i]))
 
     def _parties(self) -> None:
         """Each party above its columns of the common table."""
@@ -179,7 +131,7 @@ class Layout:
         step = INNER / len(f.ids)
         room, titles = max(int((step - 10) / 19), 1), fitted(f.names, step - 4)
         for i, columns in enumerate(f.columns or [()] * len(f.ids)):
-            at = complex(MARGIN + step * (i + 0.5), 166)
+            at = complex(MARGIN + step * (i + 0.5), self._bottom - 145)
             self._seat(i, at, min(0.41 * step, 17))
             self._number(i, None)
             count, names = translate("{n:,} columns", n=len(columns)), fitted(columns[:room], 96)

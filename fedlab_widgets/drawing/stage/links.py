@@ -9,8 +9,8 @@ from statistics import fmean
 from ...core.federation import Exchange, Federation, described
 from ...core.language import numerals, translate
 from ...core.text import size
-from .layout import CROWD_WIDTH, FEW, INNER, ROOMY, SERVER, Layout
-from .shapes import REDUCED, REJECTED, SHIELD, Entry, arrow, between, box, link, path, placed, text, xy
+from .layout import FEW, INNER, ROOMY, SERVER, Layout
+from .shapes import SHIELD, Entry, arrow, between, box, link, path, placed, text, xy
 from .style import MARGIN
 
 MOST_EDGES = 1000   # more would be a solid area
@@ -43,7 +43,7 @@ class Links:
     def __init__(self, federation: Federation, layout: Layout, exchange: Exchange, active: frozenset[int]):
         self._federation, self._layout, self._exchange, self._active = federation, layout, exchange, active
         self._most = max(1, exchange.forwarded, *exchange.up.values(), *exchange.down.values())
-        self._widest = 5.5 if len(federation.ids) <= ROOMY else 3.0
+        self._widest = 4.0 if len(federation.ids) <= ROOMY else 2.0
         self._noisy = "clients" in federation.noise
         self.key: list[Entry] = []
         if exchange.cohort and self._most == 1 and not exchange.edges:
@@ -52,23 +52,19 @@ class Links:
             self.fragments = [self._peers()]
             return
         if federation.form == "tree" and federation.ids:
-            self._widest = min(self._widest, 4)
             self.fragments = [self._tree()]
         elif layout.crowded:
-            self._widest = 10
             self.fragments = [self._merged()]
         else:
             clear = SERVER + (4 if len(federation.ids) <= ROOMY else 10)
             self.fragments = [self._spoke(client, layout.server, clear) for client in federation.ids]
-        if down := set(exchange.down.values()) - {0}:
-            self.key.insert(0, (arrow(8, -8, min(self._width(max(down)), 6), "honest pale"),
-                                translate("{size} down", size=amount(down, exchange.exact))))
-        if up := set(exchange.up.values()) - {0}:
-            self.key.insert(0, (arrow(-8, 8, min(self._width(max(up)), 6), "honest"),
-                                translate("{size} up", size=amount(up, exchange.exact))))
+        if any(exchange.down.values()):
+            self.key.insert(0, (arrow(8, -8, 2.5, "honest pale"), translate("download")))
+        if any(exchange.up.values()):
+            self.key.insert(0, (arrow(-8, 8, 2.5, "honest"), translate("upload")))
 
     def _width(self, count: float) -> float:
-        return round(max(self._widest * count / self._most, 0.9), 1) if count else 0
+        return round(max(self._widest * count / self._most, 0.8), 1) if count else 0
 
     def _idle(self, start: complex, end: complex, noisy: bool = False) -> str:
         """A connection whose traffic is not known, as before training."""
@@ -95,27 +91,18 @@ class Links:
         return link(start, end, up, down, look, min(verdicts), self._noisy)   # the mildest sorts first
 
     def _merged(self) -> str:
-        f, e, server = self._federation, self._exchange, self._layout.server
-        attackers = self._active & f.malicious
-        honest = self._active - attackers
-        roles = [(honest, "honest", -1, translate("{n:,} honest", n=len(honest))),
-                 (attackers, "attacker", 1, translate("{n:,} malicious", n=len(attackers)))]
-        if not attackers or len(f.ids) < f.count or (e.round and e.cohort is None):   # or the roles are unknown
-            count = e.participants if e.round else f.count - len(f.excluded)
-            said = translate("{n:,} client", n=1) if count == 1 else translate("{n:,} clients", n=count)
-            roles = [(self._active, "honest", 0, said)] if count else []
+        """The links of a crowd: those of the few clients that counted, or else one for each role."""
+        f, e, layout = self._federation, self._exchange, self._layout
+        kept = self._active - (e.rejected or frozenset())
+        if e.cohort and 0 < len(kept) <= ROOMY and len(f.ids) == f.count:
+            return "".join(self._spoke(client, layout.server, SERVER + 4) for client in sorted(kept))
+        self._widest = 10
+        attackers = frozenset() if e.round and e.cohort is None else self._active & f.malicious
         drawn = ""
-        for clients, look, side, words in roles:
-            if side and not clients:
-                continue
-            start, away = complex(MARGIN + CROWD_WIDTH + 10, server.imag + 56 * side), 1j * (side or -1)
-            drawn += self._bundle(clients, *between(start, 0, server, SERVER + 4), look)
-            at = start + 28 * away
-            drawn += text(at, words, f"{look} bold start")
-            for symbol, judged in ((REJECTED, clients & (e.rejected or set())), (REDUCED, clients & e.reduced)):
-                if judged and len(f.ids) == f.count:
-                    at += 20 * away
-                    drawn += placed(at + 8, symbol) + text(at + 21, numerals(f"{len(judged):,}"), "ink start")
+        for clients, look, way in ((self._active - attackers, "honest", -1j), (attackers, "attacker", 1j)):
+            if clients:
+                start = layout.server + way * layout.clearing
+                drawn += self._bundle(clients, *between(start, 4, layout.server, SERVER + 4), look)
         return drawn
 
     def _peers(self) -> str:
@@ -123,11 +110,6 @@ class Links:
         sent = {pair: count for pair, count in e.edges.items() if count} if e.round else dict.fromkeys(f.edges, 0)
         pairs = [(a, b) for a, b in sent if a < b or (b, a) not in sent]
         self._most, self._widest = max([1, *sent.values()]), min(4, 12 / max(len(pairs), 1) ** 0.5)
-        if counts := set(sent.values()) - {0}:
-            self.key.append((path("M-7 0H7", "honest line", self._width(self._most)),
-                             translate("{size} per link", size=amount(counts, e.exact))))
-        elif up := set(e.up.values()) - {0}:
-            self.key.append(("", translate("{size} up", size=amount(up, e.exact))))
         if len(pairs) > MOST_EDGES:
             pairs = [pairs[i] for i in described(len(pairs), MOST_EDGES)]
             self.key.append(("", translate("{n:,} links shown", n=len(pairs))))

@@ -1,8 +1,11 @@
-"""The clients' label and group mixes: a bar for one client, a strip for many, and their key."""
+"""The mix of labels or groups that the partition skews: a ring for each client, and their key."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import cmath
+import math
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 import numpy as np
@@ -10,62 +13,65 @@ import numpy as np
 from ...core.federation import Federation, Mix
 from ...core.language import translate
 from ..short_names import shortened
-from .shapes import ROW, box, fitted, key, path, text
-from .style import GREYS, GROUPS, LABELS
+from ..theme import GROUPS
+from .shapes import ROW, disc, fitted, key, path, xy
+from .style import GREY, LABELS, TWO_LABELS
+
+MOST_WEDGES = 600   # of all clients together; beyond, each shows only its commonest class
 
 
 class Shares(NamedTuple):
-    """A mix as it is drawn. `values` has shape [clients, names]; labels and groups differ in `thickness`."""
+    """A mix as it is drawn. `values` has shape [clients, names]."""
 
-    title: str
     names: list[str]
     colours: Sequence[str]
     values: np.ndarray
-    thickness: int
 
-    def bar(self, index: int, corner: complex, width: float) -> str:
-        widths = width * self.values[index]
-        return "".join(path(box(corner + end - wide, wide, self.thickness), colour)
-                       for wide, end, colour in zip(widths, widths.cumsum(), self.colours, strict=True) if wide > 0.1)
+    def pies(self, seats: Iterable[tuple[int, complex, float]]) -> str:
+        """The mixes of some clients, each given by its index, centre and radius."""
+        outlines: dict[str, str] = defaultdict(str)
+        for index, at, radius in seats:
+            shares = self.values[index]
+            if self.values.size > MOST_WEDGES or shares.max() in (0, 1):
+                outlines["faint pale"] += disc(at, radius) if shares.max() < 1 else ""
+                outlines[self.colours[shares.argmax()]] += disc(at, radius * math.sqrt(shares.max()))
+                continue
+            for colour, share, end in zip(self.colours, shares, shares.cumsum(), strict=True):
+                outlines[f"{colour} wedge"] += _wedge(at, radius, end - share, end) if share > 0.002 else ""
+        return "".join(path(outlines[look], look) for look in sorted(outlines, key="faint pale".__ne__))
 
-    def strip(self, corner: complex, width: float, height: float) -> str:
-        """Up to 50 clients side by side, sorted by mix. They are picked, since averages would hide the skew."""
-        values = self.values
-        main = values.argmax(1)
-        order = np.lexsort((-values.max(1), main)) if len(self.names) > 2 else values[:, -1].argsort()
-        values = values[order[np.linspace(0, len(order) - 1, min(len(order), 50)).round().astype(int)]]
-        tops = (100 - 100 * values[:, ::-1].cumsum(1)[:, ::-1]).round().astype(int).T
-        layers = "".join(path("M0 100" + "".join(f"V{y}h1" for y in top) + "V100", colour)
-                         for top, colour in zip(tops, self.colours, strict=True))
-        return (f'<g transform="matrix({width / len(values):.4g} 0 0 {height / 100:g} {corner.real:g} '
-                f'{corner.imag:g})">{layers}</g>' + text(corner + width + 8 + 0.5j * height, self.title, "start"))
-
-
-def shares(federation: Federation) -> list[Shares]:
-    """The mixes that a federation has. Beyond the number of colours, the rarest classes merge."""
-    found = []
-    for mix, title, colours, thickness in ((federation.labels, translate("label mix, sorted"), [*LABELS], 8),
-                                           (federation.groups, translate("group mix, sorted"), [*GROUPS], 4)):
-        if mix:
-            names, values = [*mix.names], _fractions(mix)
-            if len(names) > len(colours):
-                kept = np.sort(np.argsort(-values.sum(0), kind="stable")[:len(colours) - 1])
-                names = [*(names[i] for i in kept), translate("other")]
-                values = np.c_[values[:, kept], np.delete(values, kept, 1).sum(1)]
-                colours.sort(key=GREYS.__contains__)   # grey for the rest
-            found.append(Shares(title, names, colours[:len(names)], values, thickness))
-    return found
+    def key(self) -> tuple[str, int]:
+        """The key and its height, with names shortened to fit three rows."""
+        for room in (150, 100, 70, 55, 40):
+            entries = zip(self.colours, fitted(self.names, room), strict=True)
+            drawn, height = key(tuple((path(disc(0, 5), colour), name) for colour, name in entries), 10)
+            if height <= 3 * ROW:
+                break
+        return drawn, height
 
 
-def mix_key(mixes: Sequence[Shares]) -> tuple[str, int]:
-    """The key and its height, with names shortened to fit two rows."""
-    for room in (150, 100, 70, 55, 44):
-        drawn, height = key(tuple(
-            (path(box(-6 - 0.5j * mix.thickness, 12, mix.thickness), colour), name)
-            for mix in mixes for colour, name in zip(mix.colours, fitted(mix.names, room), strict=True)), 12)
-        if height <= 2 * ROW:
-            break
-    return drawn, height
+def shares(federation: Federation) -> Shares | None:
+    """The skewed mix, or else that of the groups, or else of the labels. Of too many classes, the rarest merge."""
+    f = federation
+    mix = (f.labels or f.groups) if f.skewed == "labels" else (f.groups or f.labels)
+    if mix is None or f.form == "vertical":
+        return None
+    names, values, colours = [*mix.names], _fractions(mix), [*(GROUPS if mix is f.groups else LABELS)]
+    if mix is not f.groups and f.groups and len(names) == 2:
+        colours = [*TWO_LABELS]
+    if len(names) > len(colours):
+        kept = np.sort(np.argsort(-values.sum(0), kind="stable")[:len(colours) - 1])
+        names = [*(names[i] for i in kept), translate("other")]
+        values = np.c_[values[:, kept], np.delete(values, kept, 1).sum(1)]
+        colours[-1] = GREY
+    return Shares(names, colours[:len(names)], values)
+
+
+def _wedge(at: complex, radius: float, start: float, end: float) -> str:
+    """A sector between two fractions of a turn, clockwise from the top."""
+    ends = start, min(end, start + 0.99)   # an arc whose rounded ends coincide is not drawn
+    first, last = (at - 1j * cmath.rect(radius, math.tau * turn) for turn in ends)
+    return f"M{xy(at, first)}A{radius:.1f} {radius:.1f} 0 {int(end - start > 0.5)} 1 {xy(last)}z"
 
 
 def in_words(mix: Mix) -> list[str]:

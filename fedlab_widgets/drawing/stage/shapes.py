@@ -24,10 +24,8 @@ def path(outline: str, look: str, width: float = 0) -> str:
     return f'<path class="{look}" d="{outline}"{stroke}/>' if outline else ""
 
 
-def text(at: complex, words: str, look: str = "soft", **data: float) -> str:
-    more = "".join(f' data-{name}="{value:.0f}"' for name, value in data.items())
-    place = f'x="{at.real:.0f}" y="{at.imag + 4.5:.1f}"'
-    return f'<text class="{look}" {place}{more}>{escape(words)}</text>' if words else ""
+def text(at: complex, words: str, look: str = "soft") -> str:
+    return f'<text class="{look}" x="{at.real:.0f}" y="{at.imag + 4.5:.1f}">{escape(words)}</text>' if words else ""
 
 
 def placed(at: complex, symbol: str) -> str:
@@ -118,7 +116,7 @@ REDUCED = arrow(-8, 7, 2, "ink", hollow=True)
 # A wave rather than ε, because noise alone is no guarantee.
 SHIELD = (path("M0-8 7-6V0Q7 6 0 9Q-7 6-7 0V-6z", "ink hollow")
           + path("M-4 1-2.3-3-.5 3.5 1.5-3 3 1.5 4 0", "ink line", 1.1))
-CONNECTIONS = {"connected": path(disc(0, 7.5), "g0 hollow") + path("M-3.5 0-1 3 3.5-3", "g0 line thick"),
+CONNECTIONS = {"connected": path(disc(0, 7.5), "ink hollow") + path("M-3.5 0-1 3 3.5-3", "ink line thick"),
                "unapproved": path(disc(0, 7.5), "ink hollow") + path("M0-4.5V0L3 2", "ink line"),
-               "offline": path(disc(0, 8), "attacker") + path("M-4 0H4", "card line thick")}
+               "offline": path(disc(0, 8), "ink") + path("M-4 0H4", "card line thick")}
 LOCK = path("M-3.5-1V-4a3.5 3.5 0 0 1 7 0V-1", "ink line thick") + path(box(-6 - 1.5j, 12, 9), "ink")

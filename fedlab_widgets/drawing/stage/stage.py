@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection
 from functools import cached_property
 from typing import Any
 
 from ...core.federation import Exchange, Federation
-from ...core.language import numerals, translate
-from ..text_width import text_width
+from ...core.language import translate
 from . import words
-from .layout import SERVER, Layout
-from .links import Links, colour
+from .layout import HOLE, SERVER, Layout
+from .links import Links
 from .shapes import (
     CONNECTIONS,
     LOCK,
@@ -47,31 +46,25 @@ class Stage:
         self.federation = federation
         self._layout = layout = Layout(federation)
         self._included = frozenset(federation.ids) - federation.excluded
+        self._index = {client: i for i, client in enumerate(federation.ids)}
         self._outlines = {i: (triangle if i in federation.malicious else disc)(layout.at[i], layout.radius[i])
                           for i in federation.ids}
 
-    def marks(self, exchange: Exchange | None, results: Mapping[int, tuple[str, bool]] | None = None) -> list[str]:
-        """SVG fragments in painting order. Their number, and what each position draws, are the same in every round.
-
-        Args:
-            exchange: The round.
-            results: Each client's result as text, and whether it rests on few samples. Without them, the numbers of
-                samples stand in their place, which a page replaces with the results against the run it compares with.
-        """
+    def marks(self, exchange: Exchange | None) -> list[str]:
+        """SVG fragments in painting order. Their number, and what each position draws, are the same in every round."""
         f, e = self.federation, exchange or _BEFORE
         active = self._included if e.cohort is None else e.cohort
         links = Links(f, self._layout, e, active)
-        clients = self._crowd(e, active) if self._layout.crowded else [self._client(i, i in active) for i in f.ids]
+        kept = active - (e.rejected or frozenset())
+        clients = self._crowd(active, kept) if self._layout.crowded else [self._client(i, i in kept) for i in f.ids]
         drawn, height = key((*links.key, *self._key(e, active)), 16)
         centre = self._badges(e, active) if f.form == "peers" else self._server(e)
         for i, state in enumerate(f.connections):
             at = self._layout.at[i]
             side = 1 if at.real > self._layout.server.real else -1
-            corner = complex(0.6 * side, 0.8)   # clear of the links and of the result
+            corner = complex(0.6 * side, 0.8)   # clear of the links
             centre += placed(at + corner * (self._layout.radius[i] + 3), CONNECTIONS[state])
-        captions = self._results(results) if results else self._sizes
-        return [*links.fragments, self._layout.backdrop, captions, *clients, centre,
-                placed(1j * (HEIGHT + 4 - height), drawn)]
+        return [*links.fragments, self._layout.backdrop, *clients, centre, placed(1j * (HEIGHT + 4 - height), drawn)]
 
     def targets(self, exchange: Exchange | None) -> list[list[Any]]:
         """[ID, x, y, radius, role, plain text] of each client, and of the server with ID -1. No round moves them."""
@@ -95,57 +88,55 @@ class Stage:
             found.append((-1, layout.server, SERVER, "server", translate("Server")))
         return [[i, round(at.real, 1), round(at.imag, 1), round(radius, 1), *rest] for i, at, radius, *rest in found]
 
-    @cached_property
-    def _sizes(self) -> str:
-        f = self.federation
-        sizes = dict(zip(f.ids, (f"{size:,}" for size in f.sizes) if any(f.sizes) else "–" * len(f.ids), strict=True))
-        return "".join(text(slot.at, numerals(sizes[i]), f"soft {slot.align}", client=i, room=slot.room)
-                       for i, slot in self._layout.slots.items())
-
-    def _results(self, results: Mapping[int, tuple[str, bool]]) -> str:
-        return "".join(text(slot.at, results[i][0], f"{'soft few' if results[i][1] else 'ink bold'} {slot.align}")
-                       for i, slot in self._layout.slots.items() if i in results)
-
-    def _client(self, client: int, active: bool) -> str:
-        f, layout = self.federation, self._layout
-        look = colour(f, client)
-        if not active:
-            look = "attacker" if client in f.malicious else "faint"
-            look += " line dashed" if client in f.excluded else " hollow"
-        number = str(client) if client in layout.numbered else ""
-        return path(self._outlines[client], look) + text(layout.at[client], number, "card bold" if active else "bold")
-
-    def _together(self, clients: frozenset[int], look: str) -> str:
-        return path("".join(self._outlines[i] for i in sorted(clients)), look)
-
-    @cached_property
-    def _absent_crowd(self) -> str:
-        f, at, radius = self.federation, self._layout.at, self._layout.radius
-        return (self._together(self._included - f.malicious, "faint hollow thin")
-                + self._together(self._included & f.malicious, "attacker hollow thin")
-                + path("".join(f"M{xy(at[i] - radius[i], at[i] + radius[i])}" for i in sorted(f.excluded)), "ink line"))
-
-    def _crowd(self, e: Exchange, active: frozenset[int]) -> list[str]:
-        """The participants cover a static layer, so that a round costs bytes only for them."""
+    def _symbols(self, clients: Collection[int]) -> str:
+        """Attackers as triangles, and the other clients as discs of their mix."""
         layout, malicious = self._layout, self.federation.malicious
-        crosses = "".join(cross(layout.at[i], max(0.45 * layout.radius[i], 2)) for i in sorted(e.rejected or ()))
-        return [self._absent_crowd, self._together(active - malicious, "honest"),
-                self._together(active & malicious, "attacker"),
-                path(crosses, "card line", 3.4) + path(crosses, "ink line")]
+        honest = sorted(i for i in clients if i not in malicious)
+        drawn = path("".join(self._outlines[i] for i in sorted(clients) if i in malicious), "attacker")
+        if layout.mix is None:
+            return drawn + path("".join(self._outlines[i] for i in honest), "faint")
+        return drawn + layout.mix.pies((self._index[i], layout.at[i], layout.radius[i]) for i in honest)
+
+    @cached_property
+    def _rings(self) -> dict[int, str]:
+        layout, malicious = self._layout, self.federation.malicious
+        return {i: self._symbols([i]) + ("" if i in malicious else path(disc(at, HOLE * layout.radius[i]), "card"))
+                for i, at in layout.at.items()}
+
+    def _client(self, client: int, is_kept: bool) -> str:
+        f, layout = self.federation, self._layout
+        drawn, ink = self._rings[client], "card bold" if client in f.malicious else "ink bold"
+        if client in f.excluded and not is_kept:
+            drawn, ink = path(self._outlines[client], "faint line dashed"), "soft"
+        elif not is_kept:
+            drawn, ink = f'<g class="pale">{drawn}</g>', "soft"
+        return drawn + text(layout.at[client], str(client) if client in layout.numbered else "", ink)
+
+    @cached_property
+    def _whole_crowd(self) -> str:
+        return self._symbols(self._included)
+
+    def _crowd(self, active: frozenset[int], kept: frozenset[int]) -> list[str]:
+        """The clients that counted cover a static pale layer, so that a round costs bytes only for them."""
+        at, radius = self._layout.at, self._layout.radius
+        dashes = "".join(f"M{xy(at[i] - radius[i], at[i] + radius[i])}" for i in sorted(self.federation.excluded))
+        if kept == self._included:
+            return [path(dashes, "ink line"), self._whole_crowd, ""]
+        crossed = sorted(active - kept) if self._included - active else ()   # only to tell them from the absent
+        crosses = "".join(cross(at[i], max(0.45 * radius[i], 2)) for i in crossed)
+        return [path(dashes, "ink line"), f'<g class="pale">{self._whole_crowd}</g>',
+                self._symbols(kept) + path(crosses, "ink line")]
 
     def _server(self, e: Exchange) -> str:
         f, note = self.federation, ""
-        if e.rejected is not None and e.participants and len(f.ids) == f.count:
-            kept = e.participants - len(e.rejected)
-            note = translate("kept {n:,} of {count:,}", n=kept, count=e.participants)
-            if text_width(note) > 2 * SERVER - 7:
-                note = translate("kept {n:,}", n=kept)
+        if e.rejected and len(f.ids) == f.count:
+            note = translate("kept {n:,}", n=e.participants - len(e.rejected))
         symbols = [symbol for symbol, shown in ((SHIELD, "server" in f.noise), (LOCK, f.masked)) if shown]
-        title = (5j if symbols else 0) - (11j if note else 0)
+        title = (5j if symbols else 0) - (9j if note else 0)
         return placed(self._layout.server, "".join([
             path(disc(0, SERVER), "ink hollow thick"), text(title + 1j, translate("Server"), "ink bold large"),
-            text(title + 17j, note),
-            *(placed(title - 21j + 20 * i - 10 * (len(symbols) - 1), each) for i, each in enumerate(symbols))]))
+            text(title + 16j, note),
+            *(placed(title - 18j + 20 * i - 10 * (len(symbols) - 1), each) for i, each in enumerate(symbols))]))
 
     def _badges(self, e: Exchange, active: frozenset[int]) -> str:
         """Peers have no link to a server that could carry these symbols."""
@@ -162,12 +153,14 @@ class Stage:
     def _key(self, e: Exchange, active: frozenset[int]) -> list[Entry]:
         f = self.federation
         excluded = path("M-4 0H4", "ink line") if self._layout.crowded else path(disc(0, 5.6), "faint line dashed")
+        pale, absent = path(disc(0, 5.5), "faint pale"), self._included - active
+        rejected = pale if self._layout.crowded and not absent else REJECTED
         entries = (
-            (any(f.sizes) and f.form != "vertical", path(disc(0, 6), "honest"), translate("area: samples")),
-            (self._included - active, path(disc(0, 5.5), "faint hollow"), translate("absent")),
+            (any(f.sizes) and f.form != "vertical", path(disc(0, 4.5), "faint line", 2.5), translate("area: samples")),
+            (absent, pale, translate("absent")),
             (f.excluded - active, excluded, translate("excluded")),
             (f.malicious, path(triangle(0, 6), "attacker"), translate("malicious")),
-            (e.rejected, REJECTED, translate("rejected")), (e.reduced, REDUCED, translate("down-weighted")),
+            (e.rejected, rejected, translate("rejected")), (e.reduced, REDUCED, translate("down-weighted")),
             (f.noise, SHIELD, translate("noise")), (f.masked, LOCK, translate("secure aggregation")),
             *((state in f.connections, symbol, words.connection(state)) for state, symbol in CONNECTIONS.items()),
             (e.round and e.cohort is None, "", translate("participants not recorded")),

@@ -1,25 +1,24 @@
 """The size and the colours of the stage."""
 
-from ..theme import DARK, LIGHT
+from ..theme import DARK, GROUPS, LIGHT
 
-WIDTH, HEIGHT, MARGIN = 460, 350, 10
+WIDTH, HEIGHT, MARGIN = 290, 420, 10
 # Name -> (light, dark). Neighbours in a mix alternate between pale and strong, so that they differ in greyscale.
 # The first two labels are blue and orange, as in the decision boundary.
 LABELS = {"l0": ("#27488f", "#4470c8"), "l1": ("#f0b048", "#f7c878"), "l2": ("#1b7548", "#27804f"),
           "l3": ("#eda9bd", "#ffc2dc"), "l4": ("#882255", "#a84b6b"), "l5": ("#86d0c4", "#9fe3d8"),
           "l6": ("#74601c", "#8a7020"), "l7": ("#b3a3ea", "#c4b8ff"), "l8": ("#4b2a75", "#7a52b0"),
           "l9": ("#c9cfdc", "#d5dae4")}
-GROUPS = {"g0": ("#0b7563", "#6fe0c6"), "g1": ("#d5b8e6", "#805c96"), "g2": ("#a03c78", "#f3b1d8"),
-          "g3": ("#a9b4c2", "#667385")}
-GREYS = ("l9", "g3")
+GREY = "l9"
+# Beside groups and their disparity, two labels have no hue that could be taken for those.
+TWO_LABELS = {"s0": ("#2f3b52", "#dbe3f2"), "s1": ("#8b9bb8", "#66789c")}
 COLOURS = {"panel": ("#f5f7fa", "#1b1f26"), "card": ("#ffffff", "#11141a"), "ink": ("#1b2028", "#eef1f5"),
            "soft": ("#535d6c", "#aeb7c4"), "faint": ("#838d9c", "#788393"), "honest": (LIGHT["blue"], DARK["blue"]),
-           "attacker": ("#bd4700", DARK["label"]), "gained": ("#00704f", DARK["green"]),
-           "lost": ("#a8231b", "#ff9c94"), **LABELS, **GROUPS}
+           "attacker": ("#c4261b", "#ff7b72"), **LABELS, **TWO_LABELS, **GROUPS}
 # A colour's class sets `color`; these classes say how it is applied.
 _RULES = {
     "text": "text-anchor:middle", ".start": "text-anchor:start", ".end": "text-anchor:end", ".bold": "font-weight:700",
-    ".few": "font-style:italic;font-weight:400", ".large": "font-size:17px",
+    ".large": "font-size:15px", ".wedge": "stroke:var(--card);stroke-width:.8",
     ".pale": "opacity:.36", ".line": "fill:none;stroke:currentColor",
     ".hollow": "fill:var(--card);stroke:currentColor", ".dotted": "stroke-dasharray:.1 5",
     ".dashed": "stroke-dasharray:3 4", ".thin": "stroke-width:.8", ".thick": "stroke-width:2",

@@ -18,6 +18,7 @@ from ...core.spec.part import parts_in
 from ...core.types import payload_bytes
 from ...core.user_code.user_objects import runs_user_code
 from ...parts.contributions import declared_messages
+from ...parts.partition.base import skewed_mix
 from ..plan import Plan, liars
 
 if TYPE_CHECKING:
@@ -54,7 +55,7 @@ def with_settings(federation: Federation, e: Experiment, user_code: bool = True)
     if (user_code or not runs_user_code(*parts_in(e))) and declared_messages(e)[UPDATE].peer:
         form = "peers"
     federation = replace(federation, excluded=ids - included, malicious=malicious, masked=e.encode.sums, edges=(),
-                         tree=(), noise=frozenset(), form=form)
+                         tree=(), noise=frozenset(), form=form, skewed=skewed_mix(e.partition))
     for part in parts_in(e):
         if user_code or not runs_user_code(part):
             federation = type(part).describe_federation(part, federation, e, eligible)

@@ -27,6 +27,7 @@ class Partition(Part):
     lead = "by "
     splits_columns: ClassVar[bool] = False   # whether clients hold the same samples; see `ByColumns`
     relabels: ClassVar[bool] = False         # whether `seen` may change labels or groups, which a preview must show
+    skews: ClassVar[str] = ""                # "labels" or "groups", if it makes that mix differ between clients
     pools: ClassVar[bool] = False            # whether it merges the clients of `of` once their samples are split
     _assigns_persons: ClassVar[bool] = False   # whether `assign` may be given one sample of each person instead
     menu_groups: ClassVar[dict[str, str]] = {   # of the menu, in its order, and when to use each
@@ -125,6 +126,11 @@ class Partition(Part):
 def nested(partition: Partition) -> list[Partition]:
     """A partition and those inside it, the innermost first."""
     return [part for part in (partition, *parts_in(partition)) if isinstance(part, Partition)][::-1]
+
+
+def skewed_mix(partition: Partition) -> str:
+    """The `skews` of the outermost partition that states any."""
+    return next((each.skews for each in reversed(nested(partition)) if each.skews), "")
 
 
 def unpooled(partition: Partition) -> Partition:

@@ -21,6 +21,7 @@ class ByGroup(FixedCount):
 
     in_menu = "first"
     tag = "other groups"
+    skews = "groups"
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")
     skew: float = Field(0.9, ge=0, le=1, description="fraction of each group's samples that goes to its own clients")

@@ -26,6 +26,7 @@ class Dirichlet(FixedCount):
 
     in_menu = "first"
     tag = "other labels"
+    skews = "labels"
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")
     alpha: float = Field(0.5, gt=0, le=1000, description="concentration: 0.1 is strongly non-IID, 100 is nearly IID")

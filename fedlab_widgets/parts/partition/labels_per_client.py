@@ -30,6 +30,7 @@ class LabelsPerClient(FixedCount):
 
     label = "Classes per client"
     tag = "other labels"
+    skews = "labels"
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")
     labels: int = Field(2, ge=1, le=1000, description="number of classes of each client")

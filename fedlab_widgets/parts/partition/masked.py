@@ -21,6 +21,7 @@ class Masked(FixedCount):
 
     label = "Masked disparity"
     tag = "other groups"
+    skews = "groups"
 
     clients: int = Field(10, ge=2, le=1_000_000, description="number of clients")
     lam: float = Field(0.9, ge=0, le=1, validation_alias=AliasChoices("lam", "lambda"),

@@ -35,6 +35,7 @@ class PermutedLabels(OtherFeatures):
 
     relabels = True
     tag = "other labels"
+    skews = "labels"
 
     groups: int = Field(2, ge=2, le=100,
                         description="number of client groups; with more groups than classes, some coincide")

@@ -23,6 +23,7 @@ class Shards(FixedCount):
     in_menu = "first"
     label = "Label shards"
     tag = "other labels"
+    skews = "labels"
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")
     shards: int = Field(2, ge=1, le=1000, description="shards per client, roughly the maximum number of classes it has")

@@ -1,15 +1,19 @@
-"""A run's evaluation as a panel of `disparity.rates_chart`."""
+"""A run's evaluation as a panel of `disparity.rates_chart`, and as a figure."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from numbers import Integral
+from typing import Any
 
 from ...core.errors import BadInput
 from ...core.events import Evaluated, Event, Started
 from ...disparity.predictions import ATOMS
-from ...disparity.rates_chart import Panel
+from ...disparity.rates_chart import Panel, Rates, rates_chart
+from ...drawing.chart import Chart
 from ...experiments.experiment import Experiment
 from ..report.predictions import group_counts, of_events
+from ..store.stored_run import StoredRun
 
 
 def panel_of(e: Experiment, events: Sequence[Event], round: int | None = None, criterion: str = "parity") -> Panel:
@@ -37,3 +41,19 @@ def panel_of(e: Experiment, events: Sequence[Event], round: int | None = None, c
         acts_at_end=any(part.post_processes for part in e.fairness),
         shows_clients=not e.task.has_noisy_counts,
     )
+
+
+def rates(run: StoredRun, round: int | None = None) -> tuple[Chart, list[dict[str, Any]]]:
+    """The chart of a round, by default the last, and a row for each group overall and at each client."""
+    if round is not None and (isinstance(round, bool) or not isinstance(round, Integral) or round > len(run.rows)):
+        raise BadInput(f"round = {round!r} must be an integer from 1 to {len(run.rows)}")
+    panel = panel_of(run.experiment, run.events, round)
+    found = panel.predictions
+    by_client = Rates.of(found.counts, found.favourable, "")
+    places = [("all", *panel.lines[""]), *zip(found.clients or (), *by_client, strict=True)]
+    rows = [
+        {"client": client, "group": group, "n": n, "selection rate": rate}
+        for client, people, each in places
+        for group, n, rate in zip(found.groups, people, each, strict=True)
+    ]
+    return rates_chart([panel]), rows

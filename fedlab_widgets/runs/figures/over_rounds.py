@@ -25,7 +25,7 @@ from ..store.stored_run import StoredRun
 
 AXES = {"rounds": ("round", "Round"), "MB": ("MB", "Communication (MB)"), "seconds": ("seconds", "Time (s)"),
         "time": ("virtual time", "Virtual time")}   # x -> its column and title
-LOOKS = {"redundant": ("orange", ()), "unique": ("blue", (7, 3)), "masked": ("purple", (2, 2))}
+EDGES = {"redundant": (), "unique": (7, 3), "masked": (2, 2)}
 
 
 class Plot(NamedTuple):
@@ -164,11 +164,11 @@ def disparity(run: StoredRun, x: str = "rounds") -> Plot:
     marks: list[Mark] = []
     floor, chance = [0.0] * len(rounds.x), []
     for rank, atom in enumerate(ATOMS):
-        (colour, edge), top = LOOKS[atom], _added(floor, columns[atom])
+        top = _added(floor, columns[atom])
         opacity = 0.1 if last_of(columns[atom]) <= last_of(columns[f"chance, {atom}"]) else 0.4   # could be chance
-        marks.append(Band(rounds.x, floor, top, edge, name=atom, colour=colour, opacity=opacity, rank=-rank))
+        marks.append(Band(rounds.x, floor, top, EDGES[atom], name=atom, colour=atom, opacity=opacity, rank=-rank))
         if any(bits >= 5e-5 for bits in columns[atom]):   # the tick of an empty band would read as its value
-            chance.append(Points(rounds.x, _added(floor, columns[f"chance, {atom}"]), "line-ew", 8, colour=colour))
+            chance.append(Points(rounds.x, _added(floor, columns[f"chance, {atom}"]), "line-ew", 8, colour=atom))
         floor = top
     if chance and math.isfinite(last_of(chance[-1].y)):
         marks += [*chance, Points([math.nan], [math.nan], "line-ew", name="upper end of null range", rank=1)]

@@ -20,7 +20,7 @@ from ...drawing.short_names import shortened
 from ...drawing.theme import COLOURS, PATTERNS
 from ...drawing.view_figure import view_data, view_figure
 from ..report.predictions import of_run
-from . import classification, over_rounds
+from . import classification, group_rates, over_rounds
 from .clipping import clipping
 from .model_path import ModelPath
 from .over_rounds import AXES
@@ -41,7 +41,7 @@ def figure(run, name: str, x: str = "rounds", round: int | None = None) -> Figur
                        "history, use run.plot")
     of_a_round = name in OF_A_ROUND and name not in run.views   # a method may have a view of that name
     if round is not None and not of_a_round:
-        raise BadInput(f"round = {round!r} does not apply to the figure {name}; omit it, or draw round or path")
+        raise BadInput(f"round = {round!r} does not apply to the figure {name}; omit it, or draw rates, round or path")
     if x not in AXES:
         raise BadInput(f"x = {x!r} is not a valid axis; choose rounds, MB, seconds or time")
     draw, axes = DRAWERS.get(name, (partial(shown, name=name), ("rounds",)))
@@ -116,6 +116,12 @@ def clients(run, _):
     title = f"{first} − {second}, percentage points\n(selection rate of “{good}”)"
     across = Axis.around([*table["low"], *table["high"]], title, zero=True)
     return plotly_figure(Chart(across, up, marks, height=19 * len(shown) + 20)), table
+
+
+def rates(run, _, round=None):
+    """Each group's selection rate, overall and at each client, above the decomposition in bits."""
+    chart, rows = group_rates.rates(run, round)
+    return plotly_figure(chart), pd.DataFrame(rows)
 
 
 def _intervals(gaps):
@@ -196,5 +202,6 @@ DRAWERS = {"convergence": (partial(_rendered, over_rounds.convergence), tuple(AX
            "accuracy_per_mb": (accuracy_per_mb, ("rounds",)),
            "epsilon": (partial(_rendered, over_rounds.epsilon), tuple(AXES)), "partition": (partition, ("rounds",)),
            "clients": (clients, ("rounds",)), "hull": (hull, ("rounds",)), "gains": (gains, ("rounds",)),
-           "remedy": (remedy, ("rounds",)), "round": (round_picture, ("rounds",)), "path": (model_path, ("rounds",))}
-OF_A_ROUND = ("round", "path")
+           "remedy": (remedy, ("rounds",)), "round": (round_picture, ("rounds",)), "path": (model_path, ("rounds",)),
+           "rates": (rates, ("rounds",))}
+OF_A_ROUND = ("rates", "round", "path")

@@ -33,7 +33,6 @@ class ClientResult(NamedTuple):
         few: Whether `value` is too uncertain to be read as it stands.
         gap: The second group's selection rate minus the first's; None unless it has samples of exactly two groups.
         gap_margin: The margin of `gap`.
-        gap_few: As `few`, for `gap`.
     """
 
     client: int
@@ -43,7 +42,6 @@ class ClientResult(NamedTuple):
     few: bool
     gap: float | None = None
     gap_margin: float | None = None
-    gap_few: bool = False
 
 
 class ClientResults:
@@ -70,15 +68,10 @@ class ClientResults:
     def of_rounds(self, rounds: Collection[int] | None = None) -> list[tuple[int, list[ClientResult]]]:
         """The results of those of some rounds that are kept; by default of all. The latest round always is."""
         wanted = [round for round in self._events if rounds is None or round in rounds]
-        return [(round, self.of_event(self._events[round])) for round in wanted]
-
-    def of_event(self, event: Evaluated) -> list[ClientResult]:
-        """The results of one of the run's evaluations, even if its round is not kept."""
-        if event.round not in self._events:
-            return self._results(event)
-        if event.round not in self._known:
-            self._known[event.round] = self._results(self._events[event.round])
-        return self._known[event.round]
+        for round in wanted:
+            if round not in self._known:
+                self._known[round] = self._results(self._events[round])
+        return [(round, self._known[round]) for round in wanted]
 
     def _results(self, event: Evaluated) -> list[ClientResult]:
         held_out = {client["client"]: client.get("held_out") or 0 for client in self._start.clients}
@@ -99,11 +92,11 @@ class ClientResults:
     def _favourable(self) -> int | None:
         return favourable_of(self._task, self._start.groups)
 
-    def _gap(self, counts: np.ndarray | None, index: int) -> tuple[float | None, float | None, bool]:
+    def _gap(self, counts: np.ndarray | None, index: int) -> tuple[float | None, float | None]:
         if counts is None or len(self._start.groups) != 2 or self._favourable is None:
-            return None, None, False
+            return None, None
         first, second = group_rates(counts[index], self._start.groups, self._favourable)
         if (found := gap(second, first)) is None:
-            return None, None, False
+            return None, None
         margin = max(found.points - found.low, found.high - found.points) / 100
-        return round(found.points / 100, 3), round(margin, 3), margin >= WIDE
+        return round(found.points / 100, 3), round(margin, 3)

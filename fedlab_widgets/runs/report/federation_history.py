@@ -16,6 +16,7 @@ from ...core.spec.part import parts_in
 from ...core.user_code.user_objects import runs_user_code
 from ...engine.recording.federation_record import with_settings
 from ...experiments.experiment import Experiment
+from ...parts.partition.base import skewed_mix
 from ..store.lineage import experiment_in
 
 
@@ -73,7 +74,7 @@ class FederationHistory:
         for event in (start, self._branches[branch - 1] if branch else None):
             if event and event.federation:
                 with suppress(*DAMAGED):
-                    return from_record(event.federation)
+                    return replace(from_record(event.federation), skewed=skewed_mix(self._experiment.partition))
         e = experiment_in(round, self._experiment, self._branches)
         found = with_settings(_evaluation_clients([*self._starts.values()][-1], e), e, user_code=False)
         if start is None:

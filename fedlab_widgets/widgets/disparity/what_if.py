@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from html import escape
 from importlib import import_module
 from threading import Thread
 
@@ -12,8 +13,9 @@ from IPython.display import HTML, display
 
 from ...disparity import reading, reading_html
 from ...disparity.criteria import CRITERIA
-from ...disparity.predictions import Predictions
+from ...disparity.predictions import ATOMS, Predictions
 from ...disparity.private_tables import Private
+from ...disparity.rates_chart import Extent, Panel, rates_html
 from ...parts.partition.by_group import ByGroup
 from ...parts.partition.dirichlet import Dirichlet
 from ...parts.partition.iid import IID
@@ -227,7 +229,11 @@ class WhatIf(w.VBox):
         draws = DRAWS if self.choice.value == AS_IS else self._draws   # the original has the reports' null range
         self.reading = reading.read(self._shown, draws if ranges else 0)
         self.details.value = reading_html.details(self.reading)
-        self.view.value = reading_html.moving(self.reading, self._scale)
+        panels = [_panel(self._shown, draws if ranges else 0, NAMES[self.choice.value])]
+        if self.choice.value != AS_IS:
+            panels.insert(0, _panel(self.frozen.under(self.criterion.value), DRAWS if ranges else 0, NAMES[AS_IS]))
+        explanation = reading_html.framed(f"<p>{escape(self.reading.explanation)}</p>")
+        self.view.value = rates_html(panels, Extent(bits=self._scale)) + explanation
 
     def picture(self) -> str:
         """Return the panel as static HTML that needs no kernel."""
@@ -235,7 +241,7 @@ class WhatIf(w.VBox):
         split = NAMES[self.choice.value] + (f", {held.box.description} = {spelled(held.value)}" if held else "")
         return (f"{STILL}{split}</b><br>Run the cell to change the partition.</figcaption>"
                 f"{reading_html.standing(self.reading)}{self._pinned}"
-                f"{reading_html.moving(self.reading, self._scale)}{reading_html.details(self.reading)}</figure>")
+                f"{self.view.value}<details><summary>Full report</summary>{self.details.value}</details></figure>")
 
     def _ipython_display_(self) -> None:
         """The panel, and beneath it the picture that a notebook shows when nobody runs it."""
@@ -249,7 +255,7 @@ class WhatIf(w.VBox):
             self.on_train(self.partition)
 
     def _widest(self) -> float:
-        """Bits of the tallest stack to be met, at the end of a slider: on one scale, what stays is seen to stay."""
+        """Bits of the longest bar to be met, at the end of a slider: on one scale, what stays is seen to stay."""
         n, ends = len(self.frozen.counts), [self.frozen]
         if (NAMES[MASKED], MASKED) in self.choice.options:
             ends.append(self.frozen.split(Masked(clients=max(n, 2), lam=1.0), self.seed))
@@ -257,6 +263,11 @@ class WhatIf(w.VBox):
             ends.append(self.frozen.split(ByGroup(clients=n, skew=0.9), self.seed))
         found = (end.under(self.criterion.value).decomposition for end in ends)
         return max(d.unique + d.redundant + d.masked for d in found)
+
+
+def _panel(found: Predictions, draws: int, title: str) -> Panel:
+    bits = {atom: getattr(found.decomposition, atom) for atom in ATOMS}
+    return Panel(found, bits | {f"{atom}_hi": found.chance(draws)[atom][1] for atom in ATOMS}, title)
 
 
 def _strengths(groups: int) -> dict[str, Strength]:

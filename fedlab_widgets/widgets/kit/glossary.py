@@ -73,10 +73,10 @@ GLOSSARY: dict[str, Word] = {
         "A client with only women has a high value if the others hold mostly men.",
         "Move the group skew from 0.5 to 1 and see where it grows fastest."),
     "client data": Word(
-        "The stage shows what each client holds: the disc's area is its number of samples, the bars its label and "
-        "group mix.",
-        "A client whose bar has one colour holds only one class.",
-        "Move the partition's parameter and watch the bars change."),
+        "The stage shows what each client holds: its size is its number of samples, and its ring its mix of labels or "
+        "groups.",
+        "A client whose ring has one colour holds only one class.",
+        "Move the partition's parameter and watch the rings change."),
 
     # Evaluation
     "round picture": Word(
@@ -177,7 +177,7 @@ GLOSSARY: dict[str, Word] = {
         "The fairness report shows each group's rate of favourable predictions, overall and per client, and the "
         "disparity decomposition.",
         "The overall gap can be large although the gaps within clients are small.",
-        "Read the gap first, then the table, then the bits."),
+        "Read the gap first, then the rates at the clients, then the bits."),
     "what-if analysis": Word(
         "The what-if analysis assigns the same samples and predictions to different clients. Nothing is retrained.",
         "With all women at half of the clients, unique disparity becomes redundant and the overall gap stays.",

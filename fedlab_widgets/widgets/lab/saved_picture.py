@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 from ...core.data.headline import Headline
 from ...core.errors import BadInput
-from ...core.events import Started
 from ...core.language import numerals, translate, translate_label
 from ...core.text import size, without_folders
 from ...drawing.chart import DASHES, Axis, Band, Line, Mark, last_of, style
@@ -20,7 +19,6 @@ from ...drawing.svg import as_images, img
 from ...drawing.view_html import page
 from ...runs.figures import over_rounds
 from ...runs.privacy.privacy_guarantees import guarantees_of
-from ...runs.report.client_results import ClientResults
 from ...runs.report.federation_history import FederationHistory
 from ...runs.report.headline_metric import formatted, headline_of
 from ...runs.report.primary_metric import PrimaryMetric
@@ -54,7 +52,7 @@ def still(runs: Sequence[tuple[str, StoredRun]], views: Sequence[str] | None = N
     plots = {"convergence": _convergence(runs), "disparity": _disparity(run), "communication": _communication(run)}
     chosen = [panel for view, panel in plots.items() if panel and view in (views or ())]
     panels = chosen or [panel for panel in plots.values() if panel]
-    image = overview(stage.marks(exchange, _results(run)),
+    image = overview(stage.marks(exchange),
                      Axis.between(run.rows[0]["round"], last, translate("Round"), True), panels)
     said = " ".join([stage.summary(exchange), *(f"{p.title}: {p.label} {p.value}." for p in panels if p.value)])
     title = translate("Saved picture of the last run, {name}.", name=name)
@@ -75,16 +73,6 @@ def still_of_curves(sweeps: Mapping[str, Sweep]) -> dict[str, str]:
     title = f"{translate('Saved picture of the last curves.')} {translate('Run the cell for the live lab.')}"
     return {"text/plain": title, "text/html": (
         f'<div class="fedlab-still tex2jax_ignore mathjax_ignore">{STYLE}<p><b>{title}</b></p>{charts}</div>')}
-
-
-def _results(run: StoredRun) -> dict[int, tuple[str, bool]]:
-    """Each client's last result as text, and whether it rests on few samples."""
-    start = next(event for event in run.events if isinstance(event, Started))
-    results, metric = ClientResults(run.experiment, start), PrimaryMetric.of([start])
-    for event in run.events:
-        results.hear(event)
-    return {each.client: (numerals(f"{each.value:.0%}" if metric.in_percent else f"{each.value:.3g}"), each.few)
-            for _, last in results.of_rounds()[-1:] for each in last}
 
 
 def _line(run: StoredRun, headline: Headline, name: str, until: float = math.inf) -> Line:

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from ...runs.report.selection import Selection
 
 FIGURES = ("convergence", "disparity", "communication", "accuracy_per_mb", "epsilon", "partition", "clients", "hull",
-           "remedy")
+           "rates", "remedy")
 COPY = '<button type=button class="jupyter-button fl-copy">Copy the code</button>'   # static/names.js does it
 CODE = Word("The code recreates the experiment in the settings exactly, and runs it without widgets.",
             "fl.recipe(\"fedavg\").changed(rounds=50) names only what you changed.",

@@ -98,11 +98,11 @@ def from_start_to_what_if(page, name: str) -> None:
     slider = panel.locator("input[type=range]").first
     slider.wait_for(timeout=30_000)
     slider.scroll_into_view_if_needed()
-    before, at = panel.locator("svg.atoms").inner_html(), slider.bounding_box()
+    before, at = panel.locator(".fl-chart").inner_html(), slider.bounding_box()
     for x, press in ((0.5, page.page.mouse.down), (0.02, page.page.mouse.up)):
         page.page.mouse.move(at["x"] + x * at["width"], at["y"] + at["height"] / 2, steps=8)
         press()
-    page.page.wait_for_function("html => document.querySelector('.fl-what-if .atoms').innerHTML !== html", arg=before)
+    page.page.wait_for_function("was => document.querySelector('.fl-what-if .fl-chart').innerHTML !== was", arg=before)
     assert gap in panel.inner_text()
 
 

@@ -149,6 +149,14 @@ def test_partition_holds_every_row(run):
     assert data["label 0"].tolist() == run.clients["label 0"].tolist()
 
 
+def test_rates_are_those_of_the_round(run):
+    for round in (1, len(run.rows)):
+        data = run.figure("rates", round=round).data
+        overall, clients = data[data.client == "all"], data[data.client != "all"]
+        assert np.ptp(overall["selection rate"].to_numpy()) == pytest.approx(run.rows[round - 1]["parity_gap"])
+        assert clients.n.tolist() == run.counts().sum((2, 3)).ravel().tolist()
+
+
 def test_gaps_of_clients_by_hand(run):
     data, counts = run.figure("clients").data, run.counts()
     first, second = re.match(r"(\w) − (\w)", run.figure("clients").figure.layout.xaxis.title.text).groups()
@@ -166,6 +174,8 @@ def test_gaps_of_clients_by_hand(run):
     (lambda r: r.figure("convergense"), ["'convergense'", "convergence", "partition"]),
     (lambda r: r.figure("convergence", x="hours"), ["'hours'", "MB"]),
     (lambda r: r.figure("communication", x="MB"), ["communication", "rounds or seconds"]),
+    (lambda r: r.figure("rates", round=0), ["round = 0", "later"]),
+    (lambda r: r.figure("rates", round=99), ["round = 99", "from 1 to"]),
     (lambda r: r.figure("clients", x="MB"), ["clients", "omit x"]),
     (lambda r: r.figure("epsilon"), ["no privacy mechanism", "dp-fedavg"]),
     (lambda r: r.figure("disparity").save("picture"), ["'picture'", ".pdf", ".svg", ".png", ".html"]),

@@ -1,6 +1,7 @@
 """The panel without a browser: what moves, what stands still, what the button hands on."""
 
 import asyncio
+import re
 
 import numpy as np
 import pandas as pd
@@ -152,7 +153,8 @@ def test_what_stands_still_is_on_top_and_the_report_is_folded():
     panel = WhatIf(counts(), **NAMES)
     order = [panel.children.index(c) for c in (panel.standing, panel.strength, shown(panel), panel.view)]
     assert order == sorted(order) and "<table" not in panel.standing.value and panel.report not in panel.children
-    assert all(piece in panel.view.value for piece in ("<svg class=atoms", panel.reading.explanation, "” by client"))
+    assert panel.reading.explanation in panel.view.value and "<table" not in panel.view.value
+    assert all(piece in panel.details.value for piece in ("<svg class=atoms", "” by client"))
     places = [panel.details.value.index(s) for s in ("Summary", "get it more often", "Decomposition", "Redundant:")]
     assert places == sorted(places) and "Summary" not in panel.view.value
 
@@ -167,9 +169,13 @@ def test_the_criterion_holds_for_every_partition():
     assert "Equal opportunity" in standing == panel.standing.value
 
 
-def test_all_splits_are_drawn_on_one_scale():
-    panel, ends = WhatIf(counts(), **NAMES), set()
-    for _, split in panel.choice.options:
+def test_each_split_is_drawn_beside_the_original_on_one_scale():
+    panel, originals = WhatIf(counts(), **NAMES), set()
+    for _, split in panel.choice.options[1:]:
         panel.choice.value = split
-        ends.add(panel.view.value.split("y=196 text-anchor=end>")[1].split()[0])
-    assert len(ends) == 1
+        lines = re.findall(r"<title>(\w+: [\d.]+% of [\d,]+)<", panel.view.value)
+        assert len(lines) == 4 and lines[:2] == lines[2:]
+        originals.add(re.search(r'<title>unique: .*?d="M([\d.]+) [\d.]+H([\d.]+)', panel.view.value).groups())
+        largest = max(panel.reading.atoms, key=lambda atom: atom.bits)
+        assert f"{largest.name} {largest.bits:.3f}" in panel.view.value
+    assert len(originals) == 1

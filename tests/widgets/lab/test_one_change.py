@@ -172,7 +172,8 @@ def test_a_clients_result_and_its_margin():
 def test_a_metric_without_a_margin_is_marked_below_400_samples():
     clients = [{"client": i, "held_out": count} for i, count in enumerate((399, 400))]
     results = ClientResults(USUAL, Started(0, 1, 0.5, 1, 1, [], ["all"], clients, kind="regression", metric="rmse"))
-    assert [result.few for result in results.of_event(Evaluated(1, {}, by_client=[0.5, 0.5]))] == [True, False]
+    results.hear(Evaluated(1, {}, by_client=[0.5, 0.5]))
+    assert [result.few for result in results.of_rounds()[0][1]] == [True, False]
 
 
 def test_a_long_run_keeps_few_results_and_always_the_latest():

@@ -1,18 +1,18 @@
 // The stage: shows the scenes that Python draws (lab/scenes.py), and lets the user open a client and set its role.
 
-const STAGE = { width: 460, height: 350 }, SERVER = -1, REACH = 16;   // REACH: how far beside a client a click counts
+const STAGE = { width: 290, height: 420 }, WIDE_STAGE = { width: 460, height: 350 };   // the second: of scenes saved earlier
+const SERVER = -1, REACH = 16;   // REACH: how far beside a client a click counts
 let clientViews = 0;   // the views of this board that show the open client on its own; a stage then does not cover itself
 const svgTag = (name) => document.createElementNS("http://www.w3.org/2000/svg", name);
 
 function makeStage(model, st, env) {
   const ROLES = [["included", translate("Participates"), "p"], ["excluded", translate("Excluded"), "x"],
     ["malicious", translate("Malicious"), "m"]];
-  const svg = svgTag("svg"), layers = svgTag("g"), ring = svgTag("circle"), results = makeResults(st, env);
-  svg.setAttribute("viewBox", `0 0 ${STAGE.width} ${STAGE.height}`);
+  const svg = svgTag("svg"), layers = svgTag("g"), ring = svgTag("circle");
   svg.setAttribute("role", "img");
   svg.classList.add("fl-federation");
   ring.classList.add("flb-ring");
-  svg.append(results.under, layers, results.over, ring);
+  svg.append(layers, ring);
   const view = tag("div", { class: "flb-scene", tabindex: "0", role: "group",
     "aria-label": translate("Federation. The arrow keys select a client.") }, svg);
   const name = tag("strong", { role: "status" }), facts = tag("p", { class: "flb-facts", role: "status" });
@@ -24,8 +24,10 @@ function makeStage(model, st, env) {
   const closer = action("×", close, { class: "flb-close", "aria-label": translate("Close"), title: translate("Close") });
   // It takes the focus itself, because Safari does not focus a clicked button.
   const inspector = tag("div", { class: "flb-inspector", hidden: "", tabindex: "-1" }, name, roles, hint, closer, facts, details.node);
-  const node = tag("div", { class: "flb-stage" }, view, results.node, inspector);
-  view.append(note);
+  const node = tag("div", { class: "flb-stage" }, view, inspector);
+  const card = tag("p", { class: "flb-scene-card", role: "status", hidden: "" });
+  view.append(note, card);
+  let pointed;   // the ID under the pointer
   let scene = [], targets = [], open = false, wasBusy = false, wasInside = false, isDetached = false;
   let awaited;   // the client that the kernel has yet to confirm
 
@@ -69,10 +71,11 @@ function makeStage(model, st, env) {
     return targets.filter((target) => distance(target) < REACH).sort((a, b) => distance(a) - distance(b))[0];
   }
   function describe({ id, text }) {
-    const [round, , , states] = scene;
-    if (id === SERVER || !+round) return text;
+    const [round, summary, , states] = scene;
+    if (id === SERVER) return `${text}: ${summary}`;
+    if (!+round) return text;
     const [state] = Object.entries(JSON.parse(states)).find(([, ids]) => ids.includes(id)) ?? [];
-    return [text, state && `${translate("Round {round}", { round })}: ${state}`, ...results.describe(id)].filter(Boolean).join("\n");
+    return [text, state && `${translate("Round {round}", { round })}: ${state}`, ...describeResults(st, env, id)].filter(Boolean).join("\n");
   }
 
   function wanted() {
@@ -86,6 +89,8 @@ function makeStage(model, st, env) {
       if (mark !== scene[4 + i]) (layers.children[i] ?? layers.appendChild(svgTag("g"))).innerHTML = mark;
     });
     if (listed !== scene[2]) targets = JSON.parse(listed).map(([id, x, y, radius, role, text]) => ({ id, x, y, radius, role, text }));
+    const { width, height } = targets.some(({ x }) => x > STAGE.width) ? WIDE_STAGE : STAGE;
+    svg.setAttribute("viewBox", `0 0 ${width} ${height}`);
     svg.ariaLabel = summary ?? translate("No clients to show");
     node.dataset.round = round;
     node.targets = targets;
@@ -114,12 +119,26 @@ function makeStage(model, st, env) {
     hint.hidden = !editable || !locked;
     buttons.forEach((button, i) => { button.ariaPressed = String(ROLES[i][0] === client.role); });
   }
+  // The numbers of the client under the pointer, or else of the keyboard's unless it is open. The card keeps clear of it.
+  function drawCard() {
+    const focused = inspector.hidden && view.matches(":focus-visible") ? selected() : undefined;
+    const target = targets.find(({ id }) => id === pointed) ?? focused;
+    card.hidden = !target;
+    put(card, target ? describe(target).replace(": ", "\n") : "");
+    card.toggleAttribute("data-above", target?.y > 0.48 * STAGE.height);
+  }
   function draw() {
     drawScene(wanted());
     const round = +node.dataset.round;   // a long run keeps some rounds only, and a saved notebook the last
-    results.draw([...layers.querySelectorAll("[data-client]")], round ? clients() : []);
     put(note, round && env.cut !== null && round !== env.round ? translate("Round {round}", { round }) : "");
     drawSelection();
+    drawCard();
+  }
+  function point(target) {
+    if (pointed === target?.id) return;
+    pointed = target?.id;
+    view.style.cursor = target ? "pointer" : "";
+    drawCard();
   }
 
   view.addEventListener("click", (event) => {
@@ -127,16 +146,14 @@ function makeStage(model, st, env) {
     select(target?.id === SERVER ? undefined : target?.id);
     if (target?.id === SERVER && !env.only) env.toggleInside();
   });
-  view.addEventListener("pointermove", (event) => {
-    const target = targetAt(event);
-    view.title = target ? describe(target) : "";
-    view.style.cursor = target ? "pointer" : "";
-  });
+  view.addEventListener("pointermove", (event) => point(targetAt(event)));
+  for (const kind of ["pointerleave", "keydown"]) view.addEventListener(kind, () => point(undefined));
+  for (const kind of ["focus", "blur"]) view.addEventListener(kind, drawCard);
   node.addEventListener("focusout", ({ relatedTarget: next }) => {   // the focus must not move out of sight
     if (next && !node.contains(next) && !next.contains(node) && covers(next)) { open = false; env.redraw(); }
   });
   node.addEventListener("keydown", (event) => {
-    if (event.ctrlKey || event.metaKey || event.altKey || results.node.contains(event.target)) return;
+    if (event.ctrlKey || event.metaKey || event.altKey) return;
     if (details.node.contains(event.target) && /^(Arrow|Page|Home|End)/.test(event.key)) return;   // these scroll it
     const all = clients(), at = all.indexOf(selected()), back = Math.max(at, 0) - 1, tenth = Math.ceil(all.length / 10);
     const to = { ArrowRight: at + 1, ArrowDown: at + 1, ArrowLeft: back, ArrowUp: back, PageDown: at + tenth, PageUp: at - tenth,
