@@ -47,7 +47,7 @@ var(--line);background:none;color:inherit;vertical-align:middle;white-space:nowr
 def page(reading: Reading, scale: float | None = None) -> str:
     """What `fairness.html` returns."""
     return STYLE + framed(lead(reading), headline(reading), by_client(reading), overall(reading), parts(reading, scale),
-                          said(reading, reading.details))
+                          _spent(reading), said(reading, reading.details))
 
 
 def lead(r: Reading) -> str:
@@ -67,7 +67,15 @@ def standing(reading: Reading) -> str:
     if not reading.private:   # noise on another split is other noise, and moves it
         figures.append(("global disparity", f"{reading.global_disparity:.4f} bits"))
     each = "".join(f"<span>{name} <b>{value}</b></span>" for name, value in figures)
-    return STYLE + framed(f"{headline(reading)}<p class=figures>{each}</p>")
+    return STYLE + framed(f"{headline(reading)}<p class=figures>{each}</p>{_spent(reading)}")
+
+
+def _spent(r: Reading) -> str:
+    """The privacy cost of noisy tables, and what it covers."""
+    if not r.private:
+        return ""
+    return (f"<p class=figures><span>epsilon spent on tables <b>{r.private.spent:.3g}</b></span></p>"
+            f"<p><small>{' '.join(map(_safe, r.spent))}</small></p>")
 
 
 def details(reading: Reading) -> str:
@@ -194,18 +202,14 @@ def parts(r: Reading, scale: float | None) -> str:
                      + (f", {r.reaches} {bits(a.high)}" if a.known else "")
                      for a in r.atoms)
     explain = "null range with noise" if r.private else "null range"
-    spent, account = "", ""
-    if r.private:
-        spent = f"<p class=figures><span>epsilon spent on tables <b>{r.private.spent:.3g}</b></span></p>"
-        account = f"<p><small>{' '.join(map(_safe, r.spent))}</small></p>"
     whole = sum(-a.n / r.n * math.log2(a.n / r.n) for a in r.rates if a.n)
     most = "" if r.among else f"; {whole:.2f} bits: they reveal it fully"
     bars = "" if math.isnan(r.atoms[0].interval[1]) else " Bars: 95% CI."
     return (f"<p><b>Global and local disparity</b><small>0 bits: predictions reveal nothing about the group{most}. "
-            f"Hatched: the {explain}.{bars} Dashed outline: could be chance.</small></p>{spent}"
+            f"Hatched: the {explain}.{bars} Dashed outline: could be chance.</small></p>"
             f"<div class=wide tabindex=0 role=group aria-label='Disparity decomposition'>"
             f"<svg class=atoms viewBox='0 0 500 204' role=img aria-label='{told}'><defs>{defs}</defs>"
-            f"{''.join(shapes)}</svg></div><p>{_safe(r.explanation)}</p>{account}")
+            f"{''.join(shapes)}</svg></div><p>{_safe(r.explanation)}</p>")
 
 
 def _strip(atom: Atom, full: float, uid: str, middle: float, y: float) -> str:

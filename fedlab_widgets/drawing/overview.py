@@ -16,7 +16,7 @@ from .svg import drawing
 from .text_width import text_width
 from .theme import INK, SOFT
 
-ZOOM = 1.05   # of the stage, so that three plots fit beside it
+ZOOM = 1.13   # of the stage, so that three plots fit beside it
 WIDTH, HEIGHT = round(ZOOM * style.WIDTH), round(ZOOM * style.HEIGHT)
 PLOT, LEFT, NAMES = 380, 48, 200   # the widths of a plot, of its left margin, and of the names beside it
 TOTAL_WIDTH = WIDTH + PLOT + NAMES + 32

@@ -2,7 +2,7 @@
 
 from ..theme import DARK, GROUPS, LIGHT
 
-WIDTH, HEIGHT, MARGIN = 290, 420, 10
+WIDTH, HEIGHT, MARGIN = 290, 390, 10
 # Name -> (light, dark). Neighbours in a mix alternate between pale and strong, so that they differ in greyscale.
 # The first two labels are blue and orange, as in the decision boundary.
 LABELS = {"l0": ("#27488f", "#4470c8"), "l1": ("#f0b048", "#f7c878"), "l2": ("#1b7548", "#27804f"),

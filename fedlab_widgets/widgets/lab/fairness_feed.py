@@ -80,6 +80,10 @@ class FairnessFeed:
                     return
                 if event.round not in run.judged.get(criterion, ()):
                     run.add_judged(criterion, event.round, _values(first.under(criterion), event))
+            if run is not now and run.place == now.against and not first.caveat:   # its bar of bits is drawn too
+                last = max(event.round for event in run.events if isinstance(event, Evaluated) and event.counts)
+                if "unique_hi" not in run.judged[criterion][last]:
+                    run.add_judged(criterion, last, _null_ranges(first.under(criterion)))
         # During training, null ranges follow the schedule of the recorded ones.
         ranged = [event.round for event in now.events if isinstance(event, Evaluated)
                   and (_has_counts(event) if ended else "unique_hi" in event.metrics)]
@@ -89,7 +93,7 @@ class FairnessFeed:
         if found is None or found.caveat or (found.private and not found.band):
             return
         found = found.under(criterion)
-        row = {f"{name}_hi": ends[1] for name, ends in found.chance().items()}
+        row = _null_ranges(found)
         if ended:
             for atom in found.reading.atoms:
                 row[f"{atom.name}_from"], row[f"{atom.name}_to"] = atom.interval
@@ -112,6 +116,10 @@ def advice(found: Predictions, e: Experiment) -> Advice:
 
     changes = changes_for(found, e, scope)
     return Advice(text, scope if changes else "", changes)
+
+
+def _null_ranges(found: Predictions) -> dict[str, float]:
+    return {f"{name}_hi": ends[1] for name, ends in found.chance().items()}
 
 
 def _has_counts(event: object) -> bool:

@@ -1,6 +1,6 @@
 // The stage: shows the scenes that Python draws (lab/scenes.py), and lets the user open a client and set its role.
 
-const STAGE = { width: 290, height: 420 }, WIDE_STAGE = { width: 460, height: 350 };   // the second: of scenes saved earlier
+const STAGE = { width: 290, height: 390 }, WIDE_STAGE = { width: 460, height: 350 };   // the second: of scenes saved earlier
 const SERVER = -1, REACH = 16;   // REACH: how far beside a client a click counts
 let clientViews = 0;   // the views of this board that show the open client on its own; a stage then does not cover itself
 const svgTag = (name) => document.createElementNS("http://www.w3.org/2000/svg", name);
