@@ -179,7 +179,7 @@ def test_the_first_lesson_trains_and_fits_one_screen(lab_address):
         page.locator(".jp-CodeCell .cm-content").first.press("Shift+Enter")
         lab.button("Start").click()
         lab.wait_for("b.dataset.state === 'done' && b.dataset.n === '2'")
-        page.locator(".flb-value", has_text="Parity gap +").wait_for()
+        page.locator("[data-tile=disparity] strong", has_text="points").wait_for()
         assert page.evaluate(OUT_OF_SIGHT) == {}
         assert json.loads(page.locator("#jupyter-config-data").text_content())["news"] == {"disabled": True}
         assert page.get_by_text("Jupyter news").count() == 0 and lab.outside == []

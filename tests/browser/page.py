@@ -36,16 +36,14 @@ OUT_OF_SIGHT = """() => {
     const panel = document.querySelector('.jp-WindowedPanel-outer').getBoundingClientRect();
     const start = find('.flb-buttons button').filter(b => ['Start', 'Pause'].includes(b.textContent.trim()));
     const needed = {settings: [8, find('.fls-field').slice(0, 8)], stage: [1, find('.flb-stage')], Start: [1, start],
-        round: [1, find('.flb-round')], headlines: [3, find('.flb-plots .flb-value')],
-        plots: [3, find('.flb-plots .flb-plot')]}, out = {};
+        round: [1, find('.flb-round')], picture: [1, find('.flb-plots .flb-plot')],
+        tiles: [3, find('.flb-tile:not([data-tile=privacy], [data-tile=own])')]}, out = {};
     for (const [name, [count, found]] of Object.entries(needed)) {
         if (found.length !== count) out[name] = `${found.length} instead of ${count}`;
         for (const e of found) { const r = e.getBoundingClientRect();
             const far = Math.max(panel.top - r.top, r.bottom - panel.bottom, panel.left - r.left,
                 r.right - panel.right);
             if (far > 0.5 || !r.height) out[`${name}: ${e.textContent.trim().slice(0, 30)}`] = Math.round(far); } }
-    if (find('.flb-grid')[0].getBoundingClientRect().bottom > find('.flb-foot')[0].getBoundingClientRect().top + 1)
-        out.plots = 'behind the buttons';
     return out; }"""
 # The texts within an element that are smaller than 11 px on the screen, or cut off by a box that does not scroll.
 UNREADABLE = """lab => {
@@ -76,6 +74,7 @@ POSITION = """(stage, id) => { const { x, y } = stage.targets.find(t => t.id ===
     const at = new DOMPoint(x, y).matrixTransform(stage.querySelector('svg').getScreenCTM());
     const box = stage.getBoundingClientRect();
     return { x: at.x - box.x, y: at.y - box.y }; }"""
+RUN_NAME = ".flb-name > option"
 # anywidget throws this for a module that loads slowly, which static/slow_page.js repairs.
 LATE = "[anywidget] Failed to initialize model"
 TABS = {"Runs": "Compare", "Audit": "Fairness", "Selected run": "Fairness"}
@@ -223,10 +222,17 @@ class Page:
             foot.get_by_role("button", name="Start").click()
         foot.get_by_text(f"{runs} of {runs} runs").wait_for(timeout=900_000)
 
-    def enlarge(self, card: str) -> None:
-        """Enlarge a plot, or shrink it again."""
+    def picture(self, card: str, entry: str = ""):
+        """Click a tile, and choose an entry of its picture's menu by its value. Returns the picture."""
         self.close_more()
-        self.page.locator(f"[data-card={card}] .flb-expand:visible").first.click()
+        self.page.locator(f"[data-tile={card}]").first.click()
+        picture = self.page.locator(f"[data-card={card}]").first
+        if entry:
+            picture.locator(".flb-pick").select_option(entry)
+        return picture
+
+    def headline(self, card: str = "convergence"):
+        return self.page.locator(f"[data-tile={card}] strong").first
 
     def client(self, client: int, role: str = "") -> None:
         """Click a client on the stage (-1 is the server), and then the button of a role."""
@@ -278,8 +284,8 @@ class Page:
         self.page.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
 
     def other_runs(self, group: str, entry: str) -> None:
-        """Choose an entry of the menu beside the selected run, such as ("Compare with", "FedAvg")."""
-        menu = self.page.locator(".flb-earlier").first
+        """Choose an entry of the menu of the selected run or its reference, such as ("Compare with", "FedAvg")."""
+        menu = self.page.locator(f'.flb-runs select:has(optgroup[label="{group}"])').first
         option = menu.locator(f'optgroup[label="{group}"] option').filter(has_text=re.compile(f"^{re.escape(entry)}$"))
         menu.select_option(option.get_attribute("value"))
 

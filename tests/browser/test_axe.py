@@ -76,9 +76,9 @@ def test_axe_finds_nothing_serious(page, name):
         page.client(3)
         found["inspector"] = serious(page, ".flb-stage")
         page.page.keyboard.press("Escape")
-        page.enlarge("disparity")
-        found["enlarged"] = serious(page, ".flb")
-        page.enlarge("disparity")
+        for card in ("disparity", "communication", "convergence"):
+            page.picture(card)
+            found[card] = serious(page, ".flb")
     finally:
         theme(page, "JupyterLab Light")
     assert {where: what for where, what in found.items() if what} == {}

@@ -93,17 +93,16 @@ def card(page, name):
     return page.locator(f"[data-card={name}]")
 
 
-def enlarge(page, name) -> None:
-    if (enlarged := data(page)["expanded"]) != name:
-        for each in filter(None, (enlarged, name)):
-            card(page, each).locator(".flb-expand").click()
-    until(page, expanded=name)
+def pick(page, name, plot="") -> None:
+    page.locator(f"[data-tile={name}]").click()
+    until(page, open=name)
+    if plot:
+        card(page, name).locator(".flb-pick").select_option(plot)
+        page.locator(f"[data-plot={plot}]").wait_for()
 
 
-def pick(page, name, plot) -> None:
-    enlarge(page, name)
-    card(page, name).locator(".flb-pick").select_option(plot)
-    page.locator(f"[data-plot={plot}]").wait_for()
+def tile(page, name) -> str:
+    return " ".join(page.locator(f"[data-tile={name}]").inner_text().split())
 
 
 def test_grows_then_stays_beside_the_next_run(page):
@@ -114,13 +113,43 @@ def test_grows_then_stays_beside_the_next_run(page):
     kernel(page, "begin('Adult, 8 clients, FedAvg, private'); grow(1, 20, up=0.012, private=True)")
     until(page, n=20, others=30, gaps=0)
     assert page.locator(".flb-round").inner_text() == "Round 20 of 30"
-    assert page.locator(".flb-legend [data-run]", has_text="Adult, 8 clients, FedAvg").count() == 3
-    pick(page, "communication", "epsilon")
+    assert page.locator(".flb-legend [data-run]", has_text="Adult, 8 clients, FedAvg").count() == 1
+    # The reference is read in round 20 too: 0.70 + 0.15 (1 − exp(−4)) = 84.7%.
+    assert tile(page, "convergence").startswith("Convergence was 84.7%")
+    assert tile(page, "communication") == "Communication same 18.3 MB Total"
+    assert page.locator(".flb-tile canvas:visible").count() == 3
 
 
-def test_the_middle_card_has_the_decomposition_and_the_signed_gap(page):
+def test_the_tiles_are_tabs_and_the_leading_one_is_open_until_another_is_picked(page):
+    lead = ("own = board.runs()[0]; board.show_findings(own, [dict(rounds=(2, 2), plot={!r}, sentences={{}}, "
+            "arrows={{}}, against=own.against)]); end()")
+    kernel(page, "begin('First'); grow(1, 2); end(); begin('Second'); grow(1, 2); " + lead.format("bought"))
+    until(page, open="communication")
+    assert card(page, "communication").locator(".flb-read").inner_text() == (
+        "Round 2: Accuracy 74.9%; 820 kB upload, 1.09 MB download.")
+    page.get_by_role("tab", selected=True).focus()
+    for key, name in (("ArrowRight", "convergence"), ("End", "communication"), ("ArrowLeft", "disparity")):
+        page.keyboard.press(key)
+        until(page, open=name)
+        assert page.locator(".flb-plot:visible").get_attribute("data-card") == name
+    kernel(page, "begin('Third'); grow(1, 3, private=True); " + lead.format("bought")
+           + "; board.say('done', '', privacy='ε = 0.2'); board.flush()")
+    until(page, n=3, open="disparity", private="true")
+    pick(page, "privacy")
+
+
+def test_the_status_reads_the_round_of_the_slider(page):
+    kernel(page, "begin('Rewound'); grow(1, 9); board.say('running', '', headlines=[('Accuracy', '82.5%', '', '')]); "
+                 "board.flush()")
+    until(page, n=9)
+    page.locator(".flb-slider").fill("5")
+    page.locator(".flb-sr", has_text="Round 5 of 30. Accuracy 79.5%").wait_for()
+
+
+def test_the_disparity_tile_has_the_decomposition_and_the_signed_gap(page):
     kernel(page, "begin('Groups'); grow(1, 10); end()")
     until(page, n=10)
+    pick(page, "disparity")
     read = card(page, "disparity").locator(".flb-read")
     assert read.inner_text().startswith("Round 10: redundant 0.0019, unique 0.0075, masked 0.0010 bits.")
     faded = card(page, "disparity").locator(".uplot").get_attribute("data-faded")
@@ -145,7 +174,7 @@ def test_before_the_first_round_the_axis_ends_with_the_last_one_planned(page):
 def test_a_title_opens_what_it_means_and_gives_the_focus_back(page):
     kernel(page, "begin('Words'); grow(1, 5); end()")
     until(page, n=5)
-    enlarge(page, "disparity")
+    pick(page, "disparity")
     word = button(page, "^Disparity decomposition$")
     word.focus()
     page.keyboard.press("Enter")
@@ -156,7 +185,7 @@ def test_a_title_opens_what_it_means_and_gives_the_focus_back(page):
     assert "Example: " in note.inner_text() and "Try: " in note.inner_text()
     page.keyboard.press("Escape")
     assert note.count() == 0 and word.evaluate("w => w === document.activeElement")
-    enlarge(page, "convergence")
+    pick(page, "convergence")
     button(page, "^Convergence$").click()
     page.get_by_role("dialog", name="what is Convergence?").wait_for()
     page.locator(".flb-round").click()
@@ -173,11 +202,12 @@ def test_only_runs_on_the_same_data_are_compared(page):
     kernel(page, f"begin('Other settings', about={adult!r}); grow(1, 10); end()")
     until(page, n=10, others="20")
     assert "Again" in said.inner_text()
-    button(page, "Show all").click()
+    page.locator(".flb-earlier").select_option(label="all recent runs")
     until(page, others="20,30")
     kernel(page, f"begin('Digits', about={digits!r}); grow(1, 5, up=-0.3); end()")
     until(page, n=5, others="")
-    assert not said.count() and page.locator("[data-other-data=true] [title*='other data']").count() == 3
+    assert not said.count() and page.locator(".flb-name optgroup option").count() == 3
+    assert not page.locator(".flb-earlier").count()
 
 
 def test_the_page_shows_the_clauses_that_it_is_sent_for_its_reference(page):
@@ -195,6 +225,7 @@ def test_the_page_shows_the_clauses_that_it_is_sent_for_its_reference(page):
 def test_an_empty_band_has_no_edge(page):
     kernel(page, "begin('Empty')\nfor r in (1, 2, 3): board.add(row(r) | dict(unique=0.0, masked=0.002))\nend()")
     until(page, n=3)
+    pick(page, "disparity")
     assert card(page, "disparity").locator(".uplot").get_attribute("data-edges") == "redundant masked"
 
 
@@ -202,12 +233,13 @@ def test_amounts_are_rounded_once(page):
     kernel(page, "begin('Small'); board.add(dict(round=1, bytes_up=123_400, bytes_down=123_400, accuracy=0.7)); end()")
     until(page, n=1)
     # 123.4 kB twice are 246.8 kB
-    enlarge(page, "communication")
-    summary = card(page, "communication")
-    assert "Total 247 kB Save 123 kB upload, 123 kB download" in " ".join(summary.inner_text().split())
+    note = page.locator("[data-tile=communication]")
+    assert ("247 kB" in tile(page, "communication")
+            and note.get_attribute("title").split() == "123 kB upload, 123 kB download".split())
     kernel(page, "board.add(dict(round=2, bytes_up=10_000, bytes_down=20_000_000)); board.flush()")
     until(page, n=2)                               # 0.1334 MB up and 20.1234 MB down
-    assert "Total 20.3 MB Save 133 kB upload, 20.1 MB download" in " ".join(summary.inner_text().split())
+    assert ("20.3 MB" in tile(page, "communication")
+            and note.get_attribute("title").split() == "133 kB upload, 20.1 MB download".split())
 
 
 @pytest.mark.release
@@ -218,13 +250,15 @@ def test_dark_live_axis_hover_and_table(page):
     theme(page, "JupyterLab Dark")
     until(page, theme="dark")
     # A key right after the change, before the plot is drawn anew, reads the round as well
-    page.evaluate("""() => { const axis = document.querySelector('.flb select[aria-label="Horizontal axis"]');
-        axis.value = 'mb'; axis.dispatchEvent(new Event('change'));
+    page.evaluate("""() => { const axis = document.querySelector('[data-card=convergence] .flb-pick');
+        axis.value = 'axis:mb'; axis.dispatchEvent(new Event('change'));
         document.querySelector('[data-card=convergence] .flb-canvas')
             .dispatchEvent(new KeyboardEvent('keydown', {key: 'ArrowLeft', bubbles: true})); }""")
     page.locator(".flb-read", has_text="Round 29: Accuracy").wait_for()
     pick(page, "disparity", "gap")
-    assert page.get_by_role("combobox", name="Horizontal axis").input_value() == "mb"
+    menu = card(page, "disparity").locator(".flb-pick")
+    assert menu.locator("[value='axis:mb']").text_content() == "by MB ✓"
+    menu.select_option("table")
     table = page.get_by_role("region", name="Gap between groups as a table")
     table.get_by_role("row").nth(30).wait_for()
     assert table.get_by_role("row").count() == 31
@@ -263,6 +297,7 @@ def test_without_groups_forty_clients_are_a_band(page):
     kernel(page, "begin('Digits, 40 clients', groups=['all'], clients=[dict(client=i, held_out=40, groups=[40])"
                  " for i in range(40)]); grow(1, 15, groups=False, clients=40)")
     until(page, n=15)
+    pick(page, "disparity")
     assert card(page, "disparity").get_attribute("data-plot") == "clients"
     assert "(client 39, n" in card(page, "disparity").locator(".flb-read").inner_text()
 
@@ -273,8 +308,7 @@ def test_plain_keys_do_not_reach_jupyterlab(page):
     until(page, n=5)
     cells = "() => window.jupyterapp.shell.currentWidget.content.widgets.length"
     before = page.evaluate(cells)
-    enlarge(page, "convergence")
-    for target in (button(page, "^Convergence: enlarge"), page.get_by_role("combobox", name="Horizontal axis"),
+    for target in (page.get_by_role("tab").first, card(page, "convergence").locator(".flb-pick"),
                    page.get_by_role("group", name=re.compile("^Convergence")), button(page, "^Convergence$")):
         page.locator(".flb-round").click()                  # the notebook is in command mode, where letters act
         page.evaluate("() => window.jupyterapp.commands.execute('notebook:enter-command-mode')")

@@ -28,7 +28,7 @@ def test_step_then_branch_while_paused_and_after_a_rewind(notebook):
     page.set("Attack", "Sign flipping")
     page.button("Branch from round 3").wait_for()
     buttons, slider = (page.page.locator(what).bounding_box() for what in (".flb-buttons", ".flb-track"))
-    assert buttons["x"] + buttons["width"] <= slider["x"], "the buttons leave room for the progress"
+    assert buttons["y"] + buttons["height"] <= slider["y"], "the buttons leave room for the progress"
     page.button("Branch from round 3").click()
     page.wait_for("b.dataset.state === 'done'")
     assert (page.points(), page.data()["others"], changes(page)) == (8, "3", "[(3, 'attack')]")

@@ -57,9 +57,8 @@ def test_the_dashboard_in_jupyterlab(cell):
     assert not page.broken
     assert page.kernel("print(lab.round, lab.run.experiment.local.lr < experiment.local.lr)").split() == ["3", "True"]
 
-    page.enlarge("convergence")
     with page.page.expect_download() as download:
-        page.page.locator(".flb-large .flb-save").click()
+        page.page.locator(".flb-pick:visible").select_option("save")
     assert download.value.path().read_bytes().startswith(b"\x89PNG")
 
 

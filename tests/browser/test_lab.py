@@ -42,11 +42,11 @@ def test_an_example_runs_after_its_baseline_and_says_what_to_look_at(cell):
     page.settle()
     stage, side, plots, point, window = (page.page.locator(what).bounding_box() for what in (
         ".flb-stage", ".fl-side", ".flb-plots", ".fedlab-point", ".jp-WindowedPanel-outer"))
-    assert stage["x"] + stage["width"] < side["x"] and stage["y"] == side["y"] <= plots["y"] - side["height"]
+    assert stage["x"] + stage["width"] < side["x"] and side == pytest.approx(plots, abs=1)
     assert point["y"] + point["height"] <= window["y"] + window["height"]
     page.example("What if clients are non-IID?")
     assert "Against “IID clients" in page.page.locator(".flb-against").inner_text()
-    assert page.page.locator("[data-card=disparity]").get_attribute("data-plot") == "clients"
+    assert page.picture("disparity").locator("[data-name='worst client']").text_content()
     page.page.locator(".fl-side").wait_for(state="detached")
 
 

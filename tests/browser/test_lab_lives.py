@@ -27,7 +27,7 @@ def whole(page) -> None:
     page.wait_for("b.dataset.state === 'done'", 180)
     rounds = json.loads(page.kernel("import json; print(json.dumps([r['round'] for r in lab.board.table()]))"))
     assert rounds == list(range(1, 31)) and page.points() == 30
-    page.page.get_by_role("button", name="Convergence: enlarge and show as a table").click()
+    page.picture("convergence", "table")
     rows = page.page.get_by_role("region", name="Convergence as a table").get_by_role("row")
     rows.nth(30).wait_for()
     assert rows.count() == 31

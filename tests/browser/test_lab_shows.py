@@ -4,6 +4,8 @@ import re
 
 import pytest
 
+from .page import RUN_NAME
+
 pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = "import fedlab_widgets as fl\nlab = fl.Lab({}, out='runs-shows')\nlab"
 SMALL = "fl.Experiment(name='small', task=fl.Digits(), partition=fl.Dirichlet(clients=4), rounds=6)"
@@ -16,7 +18,7 @@ CONTRAST = """() => {
     const ground = e => { for (; e; e = e.parentElement) {
         const c = getComputedStyle(e).backgroundColor.match(/[\\d.]+/g).map(Number);
         if (c.length === 3 || c[3] === 1) return c.slice(0, 3); } return [255, 255, 255]; };
-    return [...document.querySelectorAll('.flb canvas')].filter(c => c.width > 100).map(c => {
+    return [...document.querySelectorAll('.flb-plots canvas')].filter(c => c.width > 100).map(c => {
         const under = ground(c), left = Math.round(44 * c.width / c.clientWidth), d = c.getContext('2d')
             .getImageData(0, 0, left, c.height).data;   // the numbers of the vertical axis: words, not curves
         let best = 1;
@@ -70,7 +72,7 @@ def test_the_run_before_stays_in_the_plots_and_the_difference_is_said(cell):
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done' && b.dataset.n === '6' && b.dataset.others === ''", 120)
     first = float(page.kernel("print(lab.run.history.accuracy.iloc[-1])"))
-    name = page.page.locator(".flb-name").inner_text()
+    name = page.page.locator(RUN_NAME).text_content()
     page.kernel("lab.form.settings.load(lab.experiment.changed(**{'local.lr': 0.0005}))")
     page.page.locator(".flb-old .flb-text", has_text="Settings changed").wait_for()
     assert page.page.locator("[data-card=convergence]").evaluate("card => getComputedStyle(card).opacity") == "0.5"
@@ -126,7 +128,7 @@ def test_words_on_the_canvas_can_be_read_in_both_themes(notebook):
         page.settle()
         seen[theme] = page.page.evaluate(CONTRAST)
     print(seen)
-    assert len(seen["JupyterLab Dark"]) == len(seen["JupyterLab Light"]) >= 3
+    assert len(seen["JupyterLab Dark"]) == len(seen["JupyterLab Light"]) == 1
     assert all(max(c["ground"]) < 80 for c in seen["JupyterLab Dark"])
     assert all(min(c["ground"]) > 200 for c in seen["JupyterLab Light"])
     assert all(c["contrast"] >= 4.5 for theme in seen.values() for c in theme)

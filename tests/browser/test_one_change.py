@@ -8,12 +8,10 @@ import nbformat
 import pytest
 
 from fedlab_widgets.course import folder
-from fedlab_widgets.drawing.chart import COLOURS
-from fedlab_widgets.drawing.theme import LIGHT
 
 from ..regenerate.labs import LABS, statements_of
 from ..widgets.data.test_code_for_files import CSV
-from .page import OUT_OF_SIGHT, POSITION, UNREADABLE
+from .page import OUT_OF_SIGHT, POSITION, RUN_NAME, UNREADABLE
 from .test_axe import NAMELESS, serious
 
 expect = pytest.importorskip("playwright.sync_api").expect
@@ -25,7 +23,7 @@ SIX = [({}, "FedAvg", None), ({"Partition": "Dirichlet"}, "Dirichlet", "FedAvg")
        ({"Fairness": "None", "Privacy": "DP-SGD"}, "DP-SGD, Dirichlet", "Dirichlet"),
        ({"Privacy": "None", "Attack": "Sign flipping"}, "Sign flipping, Dirichlet", "Dirichlet"),
        ({"Aggregator": "Median"}, "Median, Dirichlet, Sign flipping", "Sign flipping, Dirichlet")]
-# The numbers of visible controls, and of words outside the sentence beneath the stage.
+# The numbers of visible controls, and of words outside the sentence.
 FULLNESS = """lab => {
   const isVisible = (node) => node.checkVisibility({ visibilityProperty: true })
     && node.getBoundingClientRect().width > 1;
@@ -37,7 +35,6 @@ FULLNESS = """lab => {
   }
   return [[...lab.querySelectorAll("button, select, input, a, summary")].filter(isVisible).length, words.length];
 }"""
-STROKE = "path => getComputedStyle(path).stroke"
 
 
 @pytest.fixture
@@ -105,21 +102,20 @@ def test_six_runs_in_a_row(lab):
         train(page)
         expect(find(".flb-old")).to_have_count(0)
         check_screen(page)
-        expect(find(".flb-name")).to_have_text([name])
-        assert find(".flb-chip > svg path").first.evaluate(STROKE) == "rgb({}, {}, {})".format(
-            *bytes.fromhex(LIGHT[COLOURS[number - 1]][1:]))
+        expect(find(RUN_NAME)).to_have_text([name])
         if reference is None:
             continue
-        expect(find("[data-card=convergence] [data-run]")).to_have_text([re.compile(f"{reference}$")])
+        expect(find(".flb-earlier > option")).to_have_text([re.compile(f"{reference}$")])
         menu, entry = [*choices.items()][-1]
         expect(find(".flb-against")).to_contain_text(re.compile(f"^{menu}: .* → {entry}.*“{reference}”"))
+        assert page.data()["open"] == ("disparity" if entry == "Reweighing" else "convergence")
         if entry == "Reweighing":
             expect(find(".flb-against [data-good=true]")).to_contain_text("gap")
             continue
         check_stage(page, 6, same_clients=entry != "Dirichlet")
         if entry == "Dirichlet":
             expect(find(".flb-against")).to_contain_text("Clients are not compared")
-    assert min(box.bounding_box()["width"] for box in find(".flb-plots .u-over").all()) > 330
+    assert min(box.bounding_box()["width"] for box in find(".flb-plots .u-over:visible").all()) > 330
 
     find(".flb-slider").fill("3")
     expect(find(".flb-against")).to_contain_text("round 3,")
@@ -140,7 +136,7 @@ def test_six_runs_in_a_row(lab):
 
 
 @pytest.mark.release
-def test_the_tenth_run_has_the_controls_of_the_first_and_the_words_of_the_third(lab):
+def test_the_tenth_run_has_the_controls_and_the_words_of_the_third(lab):
     page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=2), out='runs-ten')\nlab")
     counts = []
     for seed in range(1, 11):
@@ -148,9 +144,9 @@ def test_the_tenth_run_has_the_controls_of_the_first_and_the_words_of_the_third(
         train(page)
         page.settle()
         counts.append(page.page.locator(".fedlab-lab").evaluate(FULLNESS))
-    # The reference adds its name to each plot. From the third run on, that name has the same number of words.
-    (first_controls, _), _, (_, third_words), *_, (controls, words) = counts
-    assert controls == first_controls and words <= third_words, counts
+    # The reference adds its menu, and its name to the plot. From the third run on, that name has the same number of words.
+    _, _, (third_controls, third_words), *_, (controls, words) = counts
+    assert controls == third_controls and words <= third_words, counts
 
 
 @pytest.mark.release

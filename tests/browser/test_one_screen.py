@@ -1,4 +1,4 @@
-"""Beside JupyterLab's file browser, the main settings, the stage, Start and three plots fit on one screen."""
+"""Beside JupyterLab's file browser, the main settings, the stage, Start, the tiles and the picture fit on one screen."""
 
 import re
 
@@ -51,6 +51,18 @@ def test_everything_is_seen_without_scrolling(page, width, height):
     assert page.page.evaluate(TOO_WIDE) <= 0
 
 
+def test_the_picture_covers_two_fifths_of_the_lab_and_is_in_sight_in_a_narrow_window(page):
+    resized(page, 900, 768)
+    window, picture = (page.page.locator(what).bounding_box() for what in (".jp-WindowedPanel-outer", ".flb-plots"))
+    assert window["y"] + window["height"] - picture["y"] > 250
+    resized(page, *SIZES[0])
+    page.page.evaluate("() => window.jupyterapp.shell.collapseLeft()")
+    page.settle()
+    lab, picture = (page.page.locator(what).bounding_box() for what in (".fedlab-lab", ".flb-plots"))
+    page.command("filebrowser:activate")
+    assert picture["width"] * picture["height"] >= 0.4 * lab["width"] * lab["height"]
+
+
 def test_the_first_screen_is_accessible(page):
     assert serious(page, ".fedlab-lab") == []
     assert NAMELESS.findall(page.page.locator(".fedlab-lab").aria_snapshot()) == []
@@ -92,9 +104,9 @@ def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
     page.button("Start").click()
     page.wait_for(f"b.dataset.run > {before} && b.dataset.n >= 3 && b.dataset.state === 'running'", 180)
     assert page.page.evaluate(OUT_OF_SIGHT) == {} and page.page.evaluate(TOP) == top and not find(".fl-form").count()
-    assert find(".flb-plots h4").all_inner_texts() == ["Convergence", "Disparity decomposition", "Communication"]
-    assert find(".flb-plot canvas:visible").count() == 3
-    assert re.search(r"ε = [\d.]+ spent, δ = 1e-5 per sample", find("[data-card=communication]").inner_text())
+    assert find(".flb-tile:visible b").all_inner_texts() == ["Privacy spent", "Convergence", "Disparity", "Communication"]
+    assert find(".flb-tile canvas:visible").count() == 4
+    assert re.search(r"ε = [\d.]+ per sample", find("[data-tile=privacy]").inner_text())
     page.button("Stop").click()
     page.wait_for("b.dataset.state === 'stopped'")
     page.kernel("""assert lab._state.selected_run.runner.experiment == fl.Experiment(
@@ -104,7 +116,7 @@ def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
 
 @pytest.mark.parametrize("arguments", ["projector=True", "show=('partition', 'aggregate'), question='Why?'",
                                        "show=('partition',), question='Why?', projector=True"])
-def test_lessons_and_projectors_show_all_three_plots(page, arguments, tmp_path):
+def test_lessons_and_projectors_show_the_tiles_and_the_picture(page, arguments, tmp_path):
     resized(page, *SIZES[0])
     cell = f"lab = fl.Lab(fl.Experiment(rounds=2), {str(tmp_path)!r}, {arguments})\nlab.bar.speed.value = 0.0\nlab"
     page.page.evaluate(SOURCE, cell)
@@ -112,7 +124,7 @@ def test_lessons_and_projectors_show_all_three_plots(page, arguments, tmp_path):
     page.wait_for("b.dataset.seq >= 0 && b.dataset.run == 0")
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done'")
-    page.page.wait_for_function(f"() => !Object.keys(({OUT_OF_SIGHT})()).some(name => /^(plots|Start)/.test(name))")
+    page.page.wait_for_function(f"() => !Object.keys(({OUT_OF_SIGHT})()).some(name => /^(picture|tiles|Start)/.test(name))")
 
 
 def test_a_lesson_on_points_shows_the_decision_boundary(page):

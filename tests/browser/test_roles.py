@@ -62,13 +62,13 @@ def test_a_student_sees_it_learn_and_finds_a_clients_line(lab):
     find = page.page.locator
     page.example("Watch it learn")
     expect(find(".flb-small canvas")).to_have_count(6)
-    for piece in find(".flb-round, .flb-stage, .flb-plots > *, .flb-plane canvas").all():
+    for piece in find(".flb-round, .flb-stage, .flb-tile:visible, .flb-plots, .flb-plane canvas").all():
         expect(piece).to_be_in_viewport(ratio=0.95)   # which a box that clips it would spoil, too
     page.example("Who is treated worse?")
     page.open_page("Clients")
     expect(find(".flc-size").nth(1)).to_be_in_viewport()
     find(".flc-size").nth(1).click()
-    expect(find("[data-card=convergence] .flb-legend")).to_contain_text("client 1")
+    expect(page.picture("convergence").locator(".flb-legend")).to_contain_text("client 1")
     expect(find(".fl-pages > .widget-toggle-buttons button")).to_have_text(
         ["Clients", "Fairness", "Privacy", "Compare", "Export"])
     page.button("All settings").click()

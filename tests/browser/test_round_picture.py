@@ -33,16 +33,18 @@ def card(page, key):
 def test_one_click_shows_the_round_and_the_slider_drives_everything(notebook):
     page = trained(notebook, "picture", LAB.format(more=KRUM, name="picture"))
     page.button("Updates").click()
-    arrows = card(page, "beside").locator(".fl-vector")
+    arrows = card(page, "updates").locator(".fl-vector")
     arrows.first.wait_for()
-    card(page, "path").locator('[data-when="now"]').first.wait_for()
+    path = page.picture("convergence", "path")
+    path.locator('[data-when="now"]').first.wait_for()
     assert arrows.count() == 8 + 2
 
     rewind(page, 3)
     page.until_in_kernel("lab.board.round == 3")
     accuracy, *cohort = page.kernel("print(lab.run.rows[2]['accuracy'], *[event for event in lab.run.events "
                                     "if hasattr(event, 'cohort')][2].cohort)").split()
-    assert card(page, "convergence").locator("strong").inner_text() == f"{100 * float(accuracy):.1f}%"
+    assert page.headline().inner_text() == f"{100 * float(accuracy):.1f}%"
+    page.button("Updates").click()
     page.page.locator('.flb-stage[data-round="3"]').wait_for()
     states = []
     for _ in range(10):
@@ -52,18 +54,20 @@ def test_one_click_shows_the_round_and_the_slider_drives_everything(notebook):
     page.page.keyboard.press("Escape")
     assert [str(i) for i, state in enumerate(states) if "B up" in state] == cohort
     assert sum("rejected" in state for state in states) == 7   # Krum keeps one update
-    frames = card(page, "path").locator('[data-when="now"]').evaluate_all("a => a.map(g => g.dataset.frame)")
+    page.button("Updates").click()
+    arrows.first.wait_for()
+    frames = path.locator('[data-when="now"]').evaluate_all("a => a.map(g => g.dataset.frame)")
     assert set(frames) == {"3"}
 
     norms = page.kernel("print(*lab.run.figure('round', round=3).data.norm[:8])").split()
     arrows.first.locator("path").last.hover(force=True)
-    read = card(page, "beside").locator(".flb-reading .flb-read").inner_text()
+    read = card(page, "updates").locator(".flb-reading .flb-read").inner_text()
     assert any(f"norm {float(norm):.3g}," in read for norm in norms) and "cosine" in read and "weight" in read
 
     page.button("Updates").click()
-    card(page, "beside").wait_for(state="hidden")
+    card(page, "updates").wait_for(state="hidden")
     total = float(page.kernel("h = lab.run.history[:3]; print(h.bytes_up.sum() + h.bytes_down.sum())"))
-    assert card(page, "communication").locator("strong").inner_text().split()[0] == f"{total / 1e3:.0f}"
+    assert page.headline("communication").inner_text().split()[0] == f"{total / 1e3:.0f}"
     rewind(page, 4)
     page.until_in_kernel("lab.board.round is None")
     assert not page.broken and not page.outside
@@ -82,8 +86,8 @@ lab"""
     rewind(page, 1)
     page.page.locator('.flb-plane[data-round="1"]').wait_for()
     assert page.page.locator(".flb-plane figure canvas").evaluate("canvas => canvas.toDataURL()") != last
-    card(page, "beside").locator(".flb-about", has_text="Round 1.").wait_for()
-    assert card(page, "beside").locator(".fl-vector").count() == 4 + 2
+    card(page, "updates").locator(".flb-about", has_text="Round 1.").wait_for()
+    assert card(page, "updates").locator(".fl-vector").count() == 4 + 2
     assert not page.broken
 
 

@@ -40,11 +40,11 @@ class Saved:
     def chosen(self, name):
         return self.menu(name).locator("option:checked").text_content()
 
-    def enlarge(self, card):
-        self.page.locator(f"[data-card={card}] .flb-expand").click()
+    def open(self, card):
+        self.page.locator(f"[data-tile={card}]").click()
 
     def value(self, card="convergence"):
-        return self.page.locator(f"[data-card={card}] .flb-value strong").text_content()
+        return self.page.locator(f"[data-tile={card}] strong").text_content()
 
 
 @pytest.fixture
@@ -96,15 +96,23 @@ def test_the_menus_show_each_run_and_the_grey_line_follows(opened, results, file
 
 def test_the_criterion_and_the_plot_stay_when_the_run_changes(opened, results, file):
     saved = opened(file)
-    saved.enlarge("disparity")
+    saved.open("disparity")
     saved.menu("Fairness criterion").select_option("opportunity")
-    saved.enlarge("disparity")
-    saved.enlarge("convergence")
+    rates = saved.page.locator("[data-plot=rates] svg[role=img]")
+    expect(rates).to_contain_text("Which actual positives")
+    expect(rates).to_contain_text("Mean")
+    at_the_end = rates.get_attribute("aria-label")
+    saved.page.get_by_role("slider").fill("1")
+    expect(rates).not_to_have_attribute("aria-label", at_the_end)
+    saved.page.get_by_role("slider").fill("6")
+    saved.choose("Compare with", "Nothing")
+    expect(rates).not_to_contain_text("Mean")
+    saved.open("convergence")
     saved.page.locator("[data-card=convergence] .flb-pick").select_option("loss")
     saved.choose("Attack", "None")
     gap = results.data.set_index(["aggregate", "attack", "seed"]).opportunity_gap["Median", "None", 0]
     assert f"{100 * gap:.1f}" in saved.value("disparity")
-    expect(saved.menu("Fairness criterion")).to_have_value("opportunity")
+    expect(saved.page.locator(".flb-criterion")).to_have_value("opportunity")
     expect(saved.page.locator("[data-card=convergence]")).to_have_attribute("data-plot", "loss")
 
 
@@ -136,7 +144,7 @@ def test_missing_failed_and_unfinished_runs_and_other_data(opened, tmp_path):
             fl.open_run(tmp_path / "failed")]
     chips = opened(fl.compare(runs).save_page(tmp_path / "chips.html"))
     for i, (rounds, others) in enumerate((("6", "3,0"), ("3", "6,0"), ("6", ""), ("0", "6,3"))):
-        chips.page.locator(".flb-name").nth(i).click()
+        chips.page.locator(".flb-name").select_option(f'["select",{i}]')
         expect(chips.board).to_have_attribute("data-others", others)
         expect(chips.board).to_have_attribute("data-n", rounds)
 
@@ -170,18 +178,21 @@ def test_users_text_stays_text(opened, tmp_path):
                  fl.compare({MARKUP: first, "b": second}).save_page(tmp_path / "c.html", MARKUP)):
         saved = opened(path)
         assert saved.page.title() == saved.page.locator("h1").text_content() == MARKUP
+        saved.open("disparity")
         for text in (".flp-settings", "[data-card=disparity] .flb-note"):
             expect(saved.page.locator(text)).to_contain_text(MARKUP)
         saved.page.get_by_role("button", name="Updates", exact=True).click()
-        for key in ("beside", "path", "convergence", "disparity", "communication"):
-            card = saved.page.locator(f"[data-card={key}]")
-            saved.enlarge(key)
+        for key in ("updates", "convergence", "disparity", "communication"):
+            menu = saved.page.locator(f"[data-card={key}] .flb-pick")
+            if key != "updates":
+                saved.open(key)
             saved.drawn()
-            for plot in card.locator(".flb-pick:visible option").all():
-                card.locator(".flb-pick").select_option(plot.get_attribute("value"))
+            for entry in menu.locator("option:not([value=save], [value^=axis])").evaluate_all("a => a.map(o => o.value)"):
+                if menu.locator(f"[value={entry}]").count():
+                    menu.select_option(entry)
                 saved.drawn()
                 assert saved.page.locator("img").count() == 0
-            saved.enlarge(key)
+        saved.page.get_by_role("button", name="Updates", exact=True).click()
         saved.page.locator(".flb-scene:visible").press("Home")
         expect(saved.page.locator(".flb-inspector")).to_contain_text(MARKUP[:30])
         assert saved.page.evaluate("window.ran") is None

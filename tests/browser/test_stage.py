@@ -5,7 +5,7 @@ from uuid import uuid4
 
 import pytest
 
-from .page import FED_BOARD
+from .page import FED_BOARD, RUN_NAME
 
 expect = pytest.importorskip("playwright.sync_api").expect
 expect.set_options(timeout=120_000)
@@ -109,7 +109,7 @@ def test_clicks_inspect_clients_and_set_their_roles(page, clients, excluded, mal
     page.kernel("assert lab.experiment == before")
     page.client(-1)
     expect(find("[data-plot=updates]")).to_be_visible()
-    page.client(-1)
+    page.page.keyboard.press("Enter")   # the switch has taken the focus from the stage
     expect(find("[data-plot=updates]")).to_be_hidden()
 
 
@@ -144,8 +144,12 @@ def test_the_stage_and_all_plots_follow_the_round_slider(page):
         find(".flb-slider").fill(str(i + 1))
         expect(find(".flb-stage")).to_have_attribute("data-round", str(i + 1))
         expect(find(".flb-scene text.ink:not(.large)")).to_have_text([str(client) for client in sorted(cohorts[i])])
-        expect(find("[data-card=convergence] .flb-value strong")).to_have_text(accuracy[i])
+        expect(page.headline()).to_have_text(accuracy[i])
+        page.picture("disparity", "rates")
+        expect(find("[data-plot=rates] svg[role=img]")).to_contain_text(f"redundant: {redundant[i]:.4f} bits")
+        page.picture("disparity", "disparity")
         expect(find(".flb-legend [data-name=redundant] b")).to_have_text(f"{redundant[i]:.3f}")
+        page.picture("communication", "communication")
         expect(find(".flb-legend [data-name=upload] b")).to_have_text(f"{uploaded[i] / 1e3:.3g} kB")
     find(".flb-slider").press("ArrowLeft")
     expect(find(".flb-stage")).to_have_attribute("data-round", "4")
@@ -188,29 +192,29 @@ def test_a_setting_chip_is_edited_removed_and_restored(page):
 
 
 @pytest.mark.release
-def test_a_run_chip_is_selected_renamed_and_removed(page):
+def test_a_run_is_selected_renamed_and_removed(page):
     find = open_lab(page)
     first = train(page)
-    names = find(".flb-name")
-    first_name = names.inner_text()
+    names = find(RUN_NAME)
     page.set("Rounds", 3)
     train(page)
     expect(find(".flb-against")).to_contain_text(first[-1])   # runs that differ in their rounds: at their ends
-    names.click()
-    find(".flb-chip input").fill(MARKUP)
+    first_name = find(".flb-earlier > option").text_content()
+    page.other_runs("This run", "Rename")
+    find(".flb-runs input").fill(MARKUP)
     page.page.keyboard.press("Enter")
     expect(names).to_have_text(MARKUP)
     page.kernel("second = lab.run.path")
     page.other_runs("Show", first_name)
     page.wait_for("b.dataset.n === '6' && b.dataset.others === '3'")
-    expect(find("[data-card=convergence] .flb-value strong")).to_have_text(first[-1])
+    expect(page.headline()).to_have_text(first[-1])
     expect(find("[data-key=rounds] input")).to_have_value("6")
     expect(find(".flb-against")).to_contain_text(MARKUP)
     assert not find(".fedlab-lab img").count() and page.page.evaluate("window.ran") is None
-    names.press("Delete")
+    find(".flb-name").press("Delete")
     expect(names).to_have_text(MARKUP)
-    find(".flb-chip").get_by_label("Remove").click()
-    expect(names).to_have_count(0)
+    page.other_runs("This run", "Remove")
+    expect(names).to_have_text("+ Baseline")
     page.wait_for("b.dataset.n === '0' && b.dataset.others === ''")
     page.kernel(f"assert fl.open_run(second).about.title == {MARKUP!r}")
 
@@ -218,8 +222,8 @@ def test_a_run_chip_is_selected_renamed_and_removed(page):
 def test_a_snapshot_of_an_earlier_release_is_drawn(page):
     find = show(page, BOARD + OLD_SNAPSHOT)
     page.wait_for("b.dataset.n === '4' && b.dataset.others === '5' && b.dataset.seq === '-1'")
-    expect(find(".flb-name")).to_have_text(["Before", "After"])
-    expect(find(".flb-plots canvas:visible")).to_have_count(3)
+    expect(find(".flb-runs select > option")).to_have_text(["After", "Before"])
+    expect(find(".flb canvas:visible")).to_have_count(4)
 
 
 @pytest.mark.release
@@ -237,7 +241,7 @@ def test_start_stays_in_sight_beneath_all_settings_in_a_narrow_window(page):
 @pytest.mark.release
 def test_the_saved_page_has_the_stage_the_slider_and_the_baseline(page, chromium, tmp_path):
     find = open_lab(page, f"{SMALL}.changed(attack=fl.SignFlip(malicious=(2,)), aggregate=fl.Krum(f=1))")
-    baselines = find(".flb-earlier optgroup").last.locator("option")
+    baselines = find(".flb-name optgroup").last.locator("option")
     page.other_runs("Train a baseline first", baselines.first.text_content())
     accuracy = train(page, runs=2)
     page.open_page("Export")
@@ -249,13 +253,13 @@ def test_the_saved_page_has_the_stage_the_slider_and_the_baseline(page, chromium
         saved = context.new_page()
         saved.goto((tmp_path / "run.html").as_uri())
         expect(saved.locator(".flb")).to_have_attribute("data-others", "6")
-        baseline, selected = saved.locator(".flb-name").all_inner_texts()
-        assert selected == find(".flb-name").inner_text()
+        selected, baseline = saved.locator(".flb-runs select > option").all_text_contents()
+        assert find(RUN_NAME).text_content().startswith(selected)
         expect(find(".flb-earlier option").first).to_contain_text(baseline)
         for each in (find, saved.locator):
             each(".flb-slider").fill("2")
             expect(each(".flb-stage")).to_have_attribute("data-round", "2")
-            expect(each("[data-card=convergence] .flb-value strong")).to_have_text(accuracy[1])
+            expect(each("[data-tile=convergence] strong")).to_have_text(accuracy[1])
         assert saved.locator(".flb-scene").inner_html() == find(".flb-scene").inner_html()
         saved.locator(".flb-scene").press("End")
         expect(saved.locator(".flb-inspector strong")).to_have_text("Client 4")
@@ -271,7 +275,7 @@ def test_a_reload_restores_the_stage_the_chips_and_the_slider(page):
     find(".flb-slider").fill("3")
     expect(find(".flb-stage")).to_have_attribute("data-round", "3")
     page.until_in_kernel("lab.board.round == 3")
-    chips, scene = find(".fls-chip, .flb-chip"), find(".flb-scene > svg > g")
+    chips, scene = find(".fls-chip, .flb-run"), find(".flb-scene > svg > g")
     texts, drawn = chips.all_text_contents(), [layer.inner_html() for layer in scene.all()]
     page.save()
     page.ready()

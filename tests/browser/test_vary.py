@@ -44,10 +44,12 @@ def journey(page, seeds):
     yield from vary("Malicious", 6)
     yield from add_curve("Aggregator", "Median")
     yield "attackers", None
-    plot = page.page.locator(".flb-plot[data-plot=curves]:not([hidden]) .u-over").last
+    plot = page.picture("communication").locator(".flb-vary-canvas .u-over")
+    page.settle()
     box = plot.bounding_box()
     plot.click(position={"x": box["width"] * 2.5 / 6, "y": box["height"] / 11})  # the bytes at 20%
     page.wait_for("b.dataset.vary === 'false' && b.dataset.state === 'done'")
+    page.picture("convergence")
     yield from vary("Aggregator", 8)
     yield "aggregators", None
     page.button("Reset").click()
@@ -77,7 +79,10 @@ def test_curves_clients_and_a_restart(notebook):
         top, board = (page.page.locator(part).bounding_box() for part in (".fedlab-lab", ".flb"))
         assert board["y"] + board["height"] - top["y"] <= 650, name
         if plots.count():
-            middle[name] = plots.nth(1).get_attribute("data-metric")
+            picture = page.picture("disparity")
+            page.settle()
+            middle[name] = picture.get_attribute("data-metric")
+            page.picture("convergence")
             accuracy = page.kernel("print(f'{lab.run.history.accuracy.iloc[-1]:.1%}')").strip()
             if name != "skew":  # there, the kernel may not have heard of the slider yet
                 plots.first.get_by_text(accuracy).first.wait_for()

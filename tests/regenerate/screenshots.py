@@ -43,14 +43,14 @@ class Film:
 
 
 def opened(notebook: Callable[..., Page], name: str, arguments: str) -> tuple[Page, dict[str, float]]:
-    """A page with an idle lab, and the part of it from the settings to the slider."""
+    """A page with an idle lab, and the part of it from the settings to the picture."""
     page = notebook(name, [f"import fedlab_widgets as fl\nlab = fl.Lab({arguments})\nlab"], width=1300, height=790)
     page.page.evaluate("() => window.jupyterapp.shell.collapseLeft()")
     page.page.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
     page.wait_for("b.dataset.seq >= 0")
     page.page.locator(".fedlab-lab").evaluate("lab => lab.scrollIntoView()")
     page.settle()
-    top, end = page.page.locator(".fedlab-lab").bounding_box(), page.page.locator(".flb-foot").bounding_box()
+    top, end = page.page.locator(".fedlab-lab").bounding_box(), page.page.locator(".flb").bounding_box()
     return page, {"x": top["x"] - 8, "y": top["y"] - 4, "width": top["width"] + 12,
                   "height": end["y"] + end["height"] - top["y"] + 4}
 
@@ -92,7 +92,7 @@ def steps_of_the_guide(notebook: Callable[..., Page]) -> None:
         page.page.locator(".fedlab-lab").evaluate("lab => lab.scrollIntoView()")
 
     train("Start", 1)
-    save_for_guide(page, "run", ".fedlab-head", ".flb-foot")
+    save_for_guide(page, "run", ".fedlab-head", ".flb")
 
     page.client(3, "Malicious")
     page.page.keyboard.press("Escape")
@@ -103,9 +103,7 @@ def steps_of_the_guide(notebook: Callable[..., Page]) -> None:
     page.button("Updates").click()
     page.page.locator(".flb-slider").fill("15")
     page.page.locator(".flb-inside").get_by_text("Round 15.").first.wait_for()
-    page.page.locator(".flb-inside .flb-expand").first.click()
     save_for_guide(page, "round", ".flb-inside")
-    page.page.locator(".flb-inside .flb-expand").first.click()
     page.button("Updates").click()
     page.page.locator(".flb-slider").fill("30")
 
@@ -141,7 +139,7 @@ def live_lab(notebook: Callable[..., Page]) -> None:
     page.set("Dirichlet α", 0.1)
     page.wait_for("b.dataset.run == 2 && b.dataset.state === 'done'")
     page.kernel("await lab.wait()")
-    save_for_guide(page, "live", ".fedlab-head", ".flb-foot")
+    save_for_guide(page, "live", ".fedlab-head", ".flb")
 
 
 def animation_of_a_branch(notebook: Callable[..., Page]) -> None:

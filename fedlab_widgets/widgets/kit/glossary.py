@@ -259,7 +259,7 @@ GLOSSARY: dict[str, Word] = {
 
     # The lab's controls
     "headline": Word(
-        "A plot's headline is its value at the round slider. The line below the plots compares two runs at their "
+        "A plot's headline is its value at the round slider. The sentence above it compares two runs at their "
         "last common round.",
         "+1.2 points means 1.2 more correct predictions per 100 samples.",
         "Change one setting, predict which headline will move, and run again."),

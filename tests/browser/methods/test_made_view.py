@@ -1,4 +1,4 @@
-"""Generated samples and a prompt stand beside the stage, and cover neither it nor the plots."""
+"""Generated samples and a prompt are the large picture, and cover neither the stage nor the tiles."""
 
 import pytest
 
@@ -25,6 +25,6 @@ def test_what_a_model_makes_is_shown(notebook):
             page.set_viewport_size({"width": width, "height": 768})
             shown.settle()
             made.scroll_into_view_if_needed()
-            for other in (".flb-stage", ".flb-plots"):
+            for other in (".flb-stage", ".flb-tiles"):
                 assert not overlap(page.locator(other).bounding_box(), made.bounding_box()), (name, width, other)
     assert " has a " in made.inner_text() and not shown.broken

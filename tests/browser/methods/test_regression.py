@@ -18,7 +18,7 @@ def test_rmse_is_named_and_never_shown_in_percent(notebook):
     page.wait_for("b.innerText.includes('RMSE')")
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done' && /Round 2: RMSE [0-9]/.test(b.textContent)")
-    assert re.match(r"RMSE\s+\d", page.page.locator("[data-card=convergence] .flb-value").inner_text())
+    assert re.match(r"[\d,.]+ RMSE", page.page.locator("[data-tile=convergence] .flb-value").inner_text())
     assert not re.search("%|points|NaN|undefined", page.board().inner_text())
     for title, table in (("Clients", ".flc thead"), ("Runs", ".flr tbody")):
         page.kernel(f"lab.pages.chosen = {title!r}")

@@ -10,7 +10,7 @@ def test_the_lab_plots_accuracy_against_width(notebook):
     page.wait_for("b.dataset.seq >= 0")
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done'", 300)
-    card = page.page.locator("[data-card=beside][data-plot='view:widths']")
+    card = page.page.locator("[data-card=own][data-plot='view:widths']")
     card.get_by_role("listitem").filter(has_text="round 6").wait_for()
-    headline = page.page.locator("[data-card=convergence] .flb-value")
-    assert headline.text_content().startswith("On-device accuracy") and not page.broken
+    headline = page.page.locator("[data-tile=convergence] .flb-value")
+    assert headline.text_content().endswith("On-device accuracy") and not page.broken
