@@ -1,4 +1,4 @@
-"""Beside JupyterLab's file browser, the main settings, the stage, Start, the tiles and the picture fit on one screen."""
+"""Beside JupyterLab's file browser, the settings, the stage, Start, the tiles and the picture fit on one screen."""
 
 import re
 
@@ -104,7 +104,8 @@ def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
     page.button("Start").click()
     page.wait_for(f"b.dataset.run > {before} && b.dataset.n >= 3 && b.dataset.state === 'running'", 180)
     assert page.page.evaluate(OUT_OF_SIGHT) == {} and page.page.evaluate(TOP) == top and not find(".fl-form").count()
-    assert find(".flb-tile:visible b").all_inner_texts() == ["Privacy spent", "Convergence", "Disparity", "Communication"]
+    titles = find(".flb-tile:visible b").all_inner_texts()
+    assert titles == ["Privacy spent", "Convergence", "Disparity", "Communication"]
     assert find(".flb-tile canvas:visible").count() == 4
     assert re.search(r"ε = [\d.]+ per sample", find("[data-tile=privacy]").inner_text())
     page.button("Stop").click()
@@ -124,7 +125,7 @@ def test_lessons_and_projectors_show_the_tiles_and_the_picture(page, arguments, 
     page.wait_for("b.dataset.seq >= 0 && b.dataset.run == 0")
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done'")
-    page.page.wait_for_function(f"() => !Object.keys(({OUT_OF_SIGHT})()).some(name => /^(picture|tiles|Start)/.test(name))")
+    page.page.wait_for_function(f"() => !Object.keys(({OUT_OF_SIGHT})()).some(n => /^(picture|tiles|Start)/.test(n))")
 
 
 def test_a_lesson_on_points_shows_the_decision_boundary(page):

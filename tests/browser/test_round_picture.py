@@ -35,8 +35,6 @@ def test_one_click_shows_the_round_and_the_slider_drives_everything(notebook):
     page.button("Updates").click()
     arrows = card(page, "updates").locator(".fl-vector")
     arrows.first.wait_for()
-    path = page.picture("convergence", "path")
-    path.locator('[data-when="now"]').first.wait_for()
     assert arrows.count() == 8 + 2
 
     rewind(page, 3)
@@ -44,7 +42,6 @@ def test_one_click_shows_the_round_and_the_slider_drives_everything(notebook):
     accuracy, *cohort = page.kernel("print(lab.run.rows[2]['accuracy'], *[event for event in lab.run.events "
                                     "if hasattr(event, 'cohort')][2].cohort)").split()
     assert page.headline().inner_text() == f"{100 * float(accuracy):.1f}%"
-    page.button("Updates").click()
     page.page.locator('.flb-stage[data-round="3"]').wait_for()
     states = []
     for _ in range(10):
@@ -54,10 +51,12 @@ def test_one_click_shows_the_round_and_the_slider_drives_everything(notebook):
     page.page.keyboard.press("Escape")
     assert [str(i) for i, state in enumerate(states) if "B up" in state] == cohort
     assert sum("rejected" in state for state in states) == 7   # Krum keeps one update
-    page.button("Updates").click()
-    arrows.first.wait_for()
-    frames = path.locator('[data-when="now"]').evaluate_all("a => a.map(g => g.dataset.frame)")
+    menu = card(page, "updates").locator(".flb-pick")
+    menu.select_option("path")
+    card(page, "updates").locator('[data-when="now"]').first.wait_for()
+    frames = card(page, "updates").locator('[data-when="now"]').evaluate_all("a => a.map(g => g.dataset.frame)")
     assert set(frames) == {"3"}
+    menu.select_option("updates")
 
     norms = page.kernel("print(*lab.run.figure('round', round=3).data.norm[:8])").split()
     arrows.first.locator("path").last.hover(force=True)
@@ -81,11 +80,13 @@ lab = fl.Lab(round_picture=True)
 lab.open_run(fl.open_run(run.path))
 lab"""
     page = notebook("plane", [code], width=1366, height=768)
-    page.page.locator('.flb-plane[data-round="6"]').wait_for(timeout=180_000)
+    page.page.locator('.flb-plane[data-round="6"]').wait_for(state="attached", timeout=180_000)
+    page.picture("own")
     last = page.page.locator(".flb-plane figure canvas").evaluate("canvas => canvas.toDataURL()")
     rewind(page, 1)
     page.page.locator('.flb-plane[data-round="1"]').wait_for()
     assert page.page.locator(".flb-plane figure canvas").evaluate("canvas => canvas.toDataURL()") != last
+    page.button("Updates").click()
     card(page, "updates").locator(".flb-about", has_text="Round 1.").wait_for()
     assert card(page, "updates").locator(".fl-vector").count() == 4 + 2
     assert not page.broken

@@ -187,12 +187,12 @@ def test_users_text_stays_text(opened, tmp_path):
             if key != "updates":
                 saved.open(key)
             saved.drawn()
-            for entry in menu.locator("option:not([value=save], [value^=axis])").evaluate_all("a => a.map(o => o.value)"):
+            entries = menu.locator("option:not([value=save], [value^=axis])")
+            for entry in entries.evaluate_all("all => all.map(option => option.value)"):
                 if menu.locator(f"[value={entry}]").count():
                     menu.select_option(entry)
                 saved.drawn()
                 assert saved.page.locator("img").count() == 0
-        saved.page.get_by_role("button", name="Updates", exact=True).click()
         saved.page.locator(".flb-scene:visible").press("Home")
         expect(saved.page.locator(".flb-inspector")).to_contain_text(MARKUP[:30])
         assert saved.page.evaluate("window.ran") is None

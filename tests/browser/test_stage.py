@@ -109,7 +109,7 @@ def test_clicks_inspect_clients_and_set_their_roles(page, clients, excluded, mal
     page.kernel("assert lab.experiment == before")
     page.client(-1)
     expect(find("[data-plot=updates]")).to_be_visible()
-    page.page.keyboard.press("Enter")   # the switch has taken the focus from the stage
+    page.client(-1)
     expect(find("[data-plot=updates]")).to_be_hidden()
 
 

@@ -73,7 +73,7 @@ class Lab(w.VBox):
         fixed: Settings that cannot be changed, such as `{"rounds": 20}`.
         question: A line of text above the lab.
         projector: Enlarge everything, and hide the search box, *All settings* and the pages.
-        round_picture: Open with the picture of the clients' updates in place of the stage.
+        round_picture: Open with the picture of the clients' updates beside the stage.
         executor: As in `fl.run`. With that of an `fl.Sites` study, the stage shows which sites are connected.
         views: The only views to show, by their names in `view`. Each number in `show` then has a slider.
         live: Train at once, and again after each change. A change deletes the run in progress, and settings that

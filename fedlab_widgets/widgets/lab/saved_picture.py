@@ -6,13 +6,14 @@ import math
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from html import escape
+from itertools import cycle
 from typing import TYPE_CHECKING
 
 from ...core.data.headline import Headline
 from ...core.errors import BadInput
 from ...core.language import numerals, translate, translate_label
 from ...core.text import size, without_folders
-from ...drawing.chart import DASHES, Axis, Band, Line, Mark, last_of, style
+from ...drawing.chart import DASHES, Axis, Band, Line, Mark, last_of
 from ...drawing.overview import TOTAL_WIDTH, Panel, overview
 from ...drawing.stage.stage import Stage
 from ...drawing.svg import as_images, img
@@ -22,7 +23,6 @@ from ...runs.privacy.privacy_guarantees import guarantees_of
 from ...runs.report.federation_history import FederationHistory
 from ...runs.report.headline_metric import formatted, headline_of
 from ...runs.report.primary_metric import PrimaryMetric
-from ...runs.report.run_names import line_styles
 from ...runs.report.summaries import convergence_summary, disparity_summary
 from ...runs.store.lineage import marker
 from ...runs.store.stored_run import StoredRun
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from ...studies.sweep_results import Sweep
 
 # A page without the lab would otherwise begin with "model not found".
+OTHER_RUNS = ("soft", "green", "purple", "sky")   # warm colours are for the kinds of disparity
 STYLE = "<style>.jp-OutputArea:has(.fedlab-still):not(:has(.fedlab-lab)) .jupyter-widgets{display:none}</style>"
 
 
@@ -88,11 +89,9 @@ def _line(run: StoredRun, headline: Headline, name: str, until: float = math.inf
 def _convergence(runs: Sequence[tuple[str, StoredRun]]) -> Panel:
     (name, run), *others = runs
     headline, summary = headline_of(run.experiment, run.events), convergence_summary(run.experiment, run.events)
-    mine, *styles = line_styles([each.about.colour for _, each in runs], len(DASHES))
-    own = replace(_line(run, headline, name), width=3, colour=style(mine)["colour"])
-    lines = [replace(_line(other, headline, called, max(own.x, default=0)), width=1.6, colour=style(i)["colour"],
-                     dash=DASHES[i] or (5, 4))   # only the selected run is solid
-             for i, (called, other) in zip(styles, others, strict=True)] + [own]
+    own = replace(_line(run, headline, name), width=3, colour="blue")
+    lines = [replace(_line(other, headline, called, max(own.x, default=0)), width=1.6, colour=colour, dash=dash)
+             for (called, other), colour, dash in zip(others, cycle(OTHER_RUNS), cycle(DASHES[1:]))] + [own]
     y = Axis.around([value for line in lines for value in line.y], percent=headline.scale == "percent")
     branches = [Line([point.round] * 2, y.limits, 1, colour="soft") for point in run.branch_points]
     return Panel(translate_label("Convergence"), summary.label, summary.value, summary.note, y, branches + lines)
@@ -122,7 +121,7 @@ def _spread(run: StoredRun, label: str, value: str, note: str) -> Panel:
     marks: list[Mark] = []
     if label and worst.x and worst.x == best.x:
         marks = [Band(worst.x, worst.y, best.y, colour="sky", opacity=0.25), replace(best, colour="blue", width=1.2),
-                 replace(worst, colour="vermillion")]
+                 replace(worst, colour="blue", width=3)]
     y = Axis.around([*worst.y, *best.y], percent=percent)
     return Panel(translate("Spread across clients"), label, value, note, y, marks)
 

@@ -56,7 +56,7 @@ function cards(st, env, model, fairness) {
     { key: "privacy", title: translate("Privacy spent"), plots: () => offered(epsilon), tile: spent, was: spentAt, headline: spent,
       rewound: (i) => ["", "", known(at(env.view.now.epsilon, i)) ? translate("ε = {epsilon} so far. At the end: {guarantee}",
         { epsilon: significant(at(env.view.now.epsilon, i)), guarantee: st.say.privacy }) : st.say.privacy] },
-    { key: "convergence", place: 0, title: translate("Convergence"), plots: () => offered(metric, losses, ...(env.inside && !env.only ? [route] : [])),
+    { key: "convergence", place: 0, title: translate("Convergence"), plots: () => offered(metric, losses),
       headline: () => headline(0, lead().label), rewound: (i) => [lead().label, metricAt(env.view.now, i)],
       was: (run, i) => (st.sharedCurve(run.run) === lead() ? metricAt(run, i) : "") },
     { key: "disparity", place: 1, title: translate("Disparity"), plots: middle, control: fairness.criterion, advice: fairness.node, hint,
@@ -142,14 +142,14 @@ function render({ model, el }) {
   const env = { axis: "rounds", askedAxis: "rounds", view: viewOf(st, "rounds"), colours: null, at: null, who: -1, lead: "",
     only: null, round: null, cut: null, inside: false,   // cut: the row of the slider's round
     controls: () => model.get("controls") ?? {},
-    toggleInside: () => { model.set("inside", !env.inside); model.save_changes(); look.focus(); schedule(); },
+    toggleInside: () => { model.set("inside", !env.inside); model.save_changes(); schedule(); },
     group: `flb-sync-${++serial}`, redraw: schedule, help: (plot) => model.get("told")[plot.key] || plot.about };
   const foot = makeFoot(model, env), fairness = makeFairness(model), runs = makeRunMenus(model, st, env), vary = env.vary = makeVary(model, env);
   const staged = new Proxy({}, { get: (_, name) => (vary.isShown ? vary.store : st)[name] }), stage = makeStage(model, staged, env);
   const kinds = cards(st, env, model, fairness), all = kinds.map((card) => makeCard(card, st, env)), [inside, ...pictures] = all;
   const tiles = pictures.map((picture, i) => makeTile(kinds[i + 1], picture, st, env));
-  const tabs = makeTabs(tiles, leading, () => { stage.uncover(); schedule(); });
-  const large = tag("div", { class: "flb-plots" }, ...pictures.map((card) => card.node));
+  const tabs = makeTabs(tiles, leading, () => { stage.uncover(); (env.inside ? env.toggleInside : schedule)(); });
+  const large = tag("div", { class: "flb-plots" }, ...all.map((card) => card.node));
   const look = action(translate("Updates"), env.toggleInside,
     { class: "flb-look", title: translate("Show the clients' updates and the path of the model") });
   const lost = tag("p", { class: "flb-lost", role: "alert", hidden: "" }), problem = lost.cloneNode(), sentence = makeSentence(model, st, env);
@@ -182,13 +182,14 @@ function render({ model, el }) {
     if (env.cut === null) env.lead = findingsOf(st, env)?.plot ?? (isAwaited ? env.lead : "");
     return (all.at(-1).chosen() && "own") || CARD_OF[env.lead];
   }
-  // In a box of `Lab.view`, the named cards stand side by side. In the lab, the tiles choose one.
+  // In a box of `Lab.view`, the named cards stand side by side. In the lab, the tiles choose one, unless the
+  // stage's switch shows the updates.
   function drawCards() {
-    const open = env.only ? "" : tabs.draw(pictures.filter((card) => card.chosen()).map((card) => card.key));
+    const open = env.only ? "" : tabs.draw(pictures.filter((card) => card.chosen()).map((card) => card.key), vary.isShown || !env.inside);
     inside.draw(true);
     pictures.forEach((card) => card.draw(env.only ? env.only.has(card.key) : card.key === open));
     look.ariaPressed = String(env.inside);
-    Object.assign(root.dataset, { open, vary: vary.isShown, inside: !inside.node.hidden, private: !env.only && !tiles[0].node.hidden });
+    Object.assign(root.dataset, { open, vary: vary.isShown, private: !env.only && !tiles[0].node.hidden });
   }
   // A panel of the lab is a widget of its own, which lab.css lays over the large picture.
   function tellPlace() {
@@ -241,7 +242,7 @@ function render({ model, el }) {
     schedule();
   }
 
-  root.append(tag("div", { class: "flb-grid" }, foot.node, runs.node, sentence.node, look, stage.node, inside.node, tabs.node, large), lost, problem);
+  root.append(tag("div", { class: "flb-grid" }, foot.node, runs.node, sentence.node, look, stage.node, tabs.node, large), lost, problem);
   el.append(root);
   try { st.snapshot(model.get("snapshot")); } catch { /* an old or cut snapshot: wait for the kernel */ }
   recolour();

@@ -31,9 +31,9 @@ function makeTile(card, picture, st, env) {
     rounds.box.hidden = !plot || isView;
     if (!rounds.box.hidden) rounds.draw(plot);
   }
-  function draw(isOpen) {
+  function draw(isChosen, isOpen) {
     const plot = picture.chosen(), { isShown } = env.vary;
-    Object.assign(node, { hidden: !plot, ariaSelected: String(isOpen), tabIndex: isOpen ? 0 : -1 });
+    Object.assign(node, { hidden: !plot, ariaSelected: String(isOpen), tabIndex: isChosen ? 0 : -1 });
     curves.box.hidden = !isShown;
     if (!plot) return;
     if (!isShown) return drawRun();
@@ -62,10 +62,10 @@ function makeTabs(tiles, leading, choose) {
     tile.node.focus();
     pick(tile.key);
   });
-  // Returns the key of the open card, which is among those offered.
-  function draw(offered) {
-    const open = [picked, leading(), "convergence"].find((key) => offered.includes(key));
-    tiles.forEach((tile) => tile.draw(tile.key === open));
+  // Returns the key of the open card, which is among those offered, or "" if another picture has their room.
+  function draw(offered, hasRoom) {
+    const chosen = [picked, leading(), "convergence"].find((key) => offered.includes(key)), open = hasRoom ? chosen : "";
+    tiles.forEach((tile) => tile.draw(tile.key === chosen, tile.key === open));
     return open;
   }
   return { node, draw, pick };
