@@ -23,7 +23,7 @@ from .predictions import ATOMS, Predictions
 WIDTH = 630
 FONT, ROW, LEFT = 11, 13, 36  # pixels of text, of a line of it, and of the ticks at the left
 TALL, BELOW = 168, 56  # pixels of the headings and rates, and of the client IDs and the bar beneath them
-MOST_STEMS = 100
+MOST_STEMS, MOST_IDS = 100, 16
 PALE = 0.22
 LEAST_BITS = 5e-4  # of a labelled component
 
@@ -198,9 +198,9 @@ def _titles(panel: Panel, area: _Area, top: float) -> Iterator[Mark]:
 
 
 def _client_ids(panel: Panel, area: _Area) -> Iterator[Mark]:
-    """As many of the clients' names as fit, at round intervals."""
+    """As many of the clients' names as fit, at round intervals. More than `MOST_IDS` would collide in print."""
     names = shortened(panel.predictions.clients, 10)
-    room = 6 + max(text_width(name, FONT) for name in names)
+    room = max(area.wide / MOST_IDS, *(6 + text_width(name, FONT) for name in names))
     intervals = (k * 10**power for power in range(9) for k in (1, 2, 5))
     every = next(k for k in intervals if k * area.wide / len(names) >= room)
     for i in range(0, len(names), every):

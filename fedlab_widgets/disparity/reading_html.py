@@ -1,6 +1,6 @@
 """The picture of a `fairness.Reading`: one self-contained piece of HTML, without script, for light and dark.
 
-Colours are of Okabe and Ito's palette (safe for colour-blind readers), each with a pattern of its own, and none of
+The parts have the warm colours of the charts, each with a pattern of its own for colour-blind readers, and none of
 them is a verdict; a part within its band has no colour at all.
 """
 
@@ -22,8 +22,8 @@ UNPROTECTED = "True counts, not protected."   # beside figures that are not read
 IDS = itertools.count()   # patterns of several readings on a page need names of their own
 STYLE = """<style>
 .fl-fair{--ink:var(--jp-content-font-color1,var(--vscode-editor-foreground,#1a1a1a));--ground:var(--jp-layout-color0,
-var(--vscode-editor-background,#fff));--line:var(--jp-border-color2,#bdbdbd);--redundant:#e69f00;--unique:#56b4e9;
---masked:#cc79a7;color:var(--ink);background:var(--ground);font:13px/1.45 var(--jp-content-font-family,system-ui,
+var(--vscode-editor-background,#fff));--line:var(--jp-border-color2,#bdbdbd);--redundant:#e9a825;--unique:#a0521a;
+--masked:#e8875c;color:var(--ink);background:var(--ground);font:13px/1.45 var(--jp-content-font-family,system-ui,
 sans-serif);padding:8px clamp(0px,2%,10px);box-sizing:border-box}
 @media (prefers-color-scheme:dark){.fl-fair{--ink:var(--jp-content-font-color1,var(--vscode-editor-foreground,#ececec));
 --ground:var(--jp-layout-color0,var(--vscode-editor-background,#151515));--line:var(--jp-border-color2,#555)}}

@@ -181,8 +181,9 @@ def disparity(run: StoredRun, x: str = "rounds") -> Plot:
         marks += [Segments([((at, low), (at, high)), *ends], 1.4),
                   Label((at, min(max((low + high) / 2, 0.25 * height), 0.75 * height)), f"{kind} {high - low:.4f}",
                         shift=(9, 0), upright=True)]
-    return Plot(Chart(replace(rounds.axis, limits=(first, last + 24 * unit), ticks=rounds.axis.marks()), y, marks),
-                columns)
+    across = replace(rounds.axis, limits=(first, last + 24 * unit), ticks=rounds.axis.marks())
+    acts_at_end = any(part.post_processes for part in run.experiment.fairness)
+    return Plot(Chart(across, y, marks, note="The mitigation acts only after the last round." * acts_at_end), columns)
 
 
 @_over_parent

@@ -124,7 +124,7 @@ def test_saving_says_which_figure_is_drawn_and_holds_its_button(adult):
     said = [(text, held) for text, held in heard if " of " in text]
     assert "Drawing 2 of 8: disparity …" in said[1][0] and all(held for _, held in said)
     assert "Saved in" in heard[-1][0] and not keep.button.disabled
-    assert len(list((adult.path / "figures").glob("*.csv"))) == 7 and len([*(adult.path / "figures").iterdir()]) == 14
+    assert len(list((adult.path / "figures").glob("*.csv"))) == 8 and len([*(adult.path / "figures").iterdir()]) == 16
 
 
 @pytest.fixture
