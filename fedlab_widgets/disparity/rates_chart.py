@@ -135,7 +135,7 @@ def rates_chart(panels: Sequence[Panel], least: Extent = Extent(), width: int = 
         width: The width in pixels that the text is laid out for.
     """
     extent, names = least.fitting(panels), [text for panel in panels for _, _, text in _group_labels(panel)]
-    labels = 18 + max(text_width(text, FONT + 1) for text in names)
+    labels = 14 + max(text_width(text, 1.3 * FONT) for text in names)  # bold, and perhaps in a wide font
     above = 22 + (ROW + 2) * max(len(_headings(panel)) for panel in panels)
     tall = max(TALL - above, ROW * len(names) / len(panels))
     first = _Area(0, (width - LEFT) / len(panels) - labels, labels, tall, extent)
@@ -294,7 +294,7 @@ def _bar(panel: Panel, area: _Area) -> Iterator[Mark]:
     if all(panel.bits[atom] <= panel.bits.get(f"{atom}_hi", math.nan) + 1e-9 for atom in ATOMS):
         starts, texts = [area.left], [translate("could be chance")]
     yield Label((area.left, y), translate("bits"), "end", (-5, 0), colour="soft")
-    widths = [(text_width(text, FONT) + 10) / area.wide for text in texts]
+    widths = [(text_width(text, 1.15 * FONT) + 8) / area.wide for text in texts]
     for start, text in zip(_spread(starts, widths, area.left + 1 + area.labels / area.wide), texts, strict=True):
         yield Label((start, y), text, "start", (0, -16))
 

@@ -20,7 +20,6 @@ from .plots import Plot, Series, places, plots_of
 
 UPRIGHT_NAMES = 3
 TALL = 100  # pixels of a plot, so that three fit a laptop's window
-COLOURS = {"redundant": "orange", "unique": "blue", "masked": "purple"}
 Position = tuple[float, float]
 
 
@@ -148,6 +147,6 @@ def _stack(plot: Plot, at: Sequence[float]) -> Iterator[Mark]:
             floor = sum(lower.mean[i] for lower in parts[:k])
             sides, top = [at[i] - half, at[i] + half], floor + part.mean[i]
             opacity = 0.2 if part.doubtful[i] else 0.8
-            colour = COLOURS[part.name]
+            colour = part.name
             yield Band(sides, [floor] * 2, [top] * 2, colour=colour, opacity=opacity, name=part.name, legend=not n)
     yield Segments(_error_bars(plot, total, at), 1.5)

@@ -125,7 +125,7 @@ function makeStage(model, st, env) {
     const target = targets.find(({ id }) => id === pointed) ?? focused;
     card.hidden = !target;
     put(card, target ? describe(target).replace(": ", "\n") : "");
-    card.toggleAttribute("data-above", target?.y > 0.48 * STAGE.height);
+    card.toggleAttribute("data-above", target?.y > 0.58 * STAGE.height);
   }
   function draw() {
     drawScene(wanted());
