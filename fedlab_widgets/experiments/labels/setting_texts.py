@@ -8,8 +8,10 @@ from ...core.language import numerals, translate
 from ...core.text import listed, ranges
 
 
-def setting_text(key: str, label: str, value: Any) -> str:
+def setting_text(key: str, label: str, value: Any, clients: int | None = None) -> str:
     """A field's label with its value, or a phrase for a count. `key` is `slot.field`, or a field of the experiment.
+
+    Given the number of `clients`, a list of most of them is worded by those that it leaves out.
 
     >>> setting_text("local.lr", "Learning rate", 0.5), setting_text("sampler.m", "Clients", 7)
     ('Learning rate 0.5', '7 clients per round')
@@ -25,10 +27,8 @@ def setting_text(key: str, label: str, value: Any) -> str:
             return translate("Full batch")
         case "schedule.clients", None:
             return translate("All clients")
-        case "schedule.clients", (client,):
-            return translate("Only client {client}", client=str(client))
         case "schedule.clients", tuple():
-            return translate("Only clients {clients}", clients=ranges(value))
+            return _participants(value, clients)
         case "attack.malicious", float() | tuple():
             return malicious_text(value)
         case "attack.malicious_count", int():
@@ -61,6 +61,17 @@ def malicious_text(who: int | float | tuple[int, ...]) -> str:
     if len(who) == 1:
         return translate("malicious client {client}", client=str(who[0]))
     return translate("malicious clients {clients}", clients=listed(map(str, who)) if len(who) < 4 else ranges(who))
+
+
+def _participants(included: tuple[int, ...], clients: int | None) -> str:
+    excluded = {*range(clients)} - {*included} if clients and clients <= 2 * len(included) else ()
+    if len(excluded) == 1:
+        return translate("Client {client} excluded", client=ranges(excluded))
+    if excluded:
+        return translate("Clients {clients} excluded", clients=ranges(excluded))
+    if len(included) == 1:
+        return translate("Only client {client}", client=ranges(included))
+    return translate("Only clients {clients}", clients=ranges(included))
 
 
 def _numbers(value: Any) -> str:

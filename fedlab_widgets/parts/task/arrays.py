@@ -122,6 +122,23 @@ class Arrays(Supervised):
         return {keyword.arg: ast.unparse(keyword.value) for keyword in keywords if keyword.arg}
 
     @property
+    def excluded_columns(self) -> list[str]:
+        try:
+            names = ast.literal_eval(self.reader_arguments.get("exclude", "()"))
+            return [names] if isinstance(names, str) else [*map(str, names)]
+        except (ValueError, TypeError):   # the spec may come from anyone
+            return []
+
+    @property
+    def samples_key(self) -> str:
+        if "outcome" not in (arguments := self.reader_arguments):
+            return super().samples_key
+        # A table's fingerprint and width follow from its columns. A comparison checks the test samples themselves.
+        fields = self.model_dump_json(exclude={"objective", "made_by", "sha256", "shape", "undeclared_scales"})
+        roles = [arguments.get(role) for role in ("outcome", "sensitive", "client")]
+        return f"{fields} {self.shape[:1]} {roles}"
+
+    @property
     def outside_fingerprint(self) -> bytes | None:
         owners = ROWS.get(self.sha256, {}).get(TEST_CLIENT)
         return None if owners is None else owners.tobytes()

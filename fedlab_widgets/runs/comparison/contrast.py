@@ -88,7 +88,7 @@ class Contrast:
             and any(pair.measured(name, any if name in self._after.directions else all) for pair in pairs)
         ]
         constant = _constant_sides(pairs)
-        obstacle = _obstacle(pairs)
+        obstacle = _obstacle(pairs) or self._unseen_change(pairs[0])
         withheld = {
             name: reason for name in leading + further if (reason := obstacle or _withheld(pairs, name, constant))
         }
@@ -119,6 +119,16 @@ class Contrast:
     @cached_property
     def _changes(self) -> dict[str, tuple[str, str]]:
         return changed_settings(self._before, self._after)
+
+    def _unseen_change(self, pair: Pair) -> str:
+        """Why the compared rounds cannot show what the change does, or an empty string."""
+        if pair.awaited_branch:
+            return translate("The change applies only after round {round}.", round=pair.awaited_branch)
+        if pair.awaits_post_processing:
+            return translate("The changed step applies only after the last round.")
+        if pair.is_same_so_far and self._changes:
+            return translate("The runs do not differ yet in the last round that they share.")
+        return ""
 
     def _metric(self, name: str) -> Metric:
         metric = describe(name, self._after.metric, [*self._after.headlines, *self._before.headlines])
@@ -152,8 +162,6 @@ class Contrast:
         if any(pair.has_selected_model for pair in pairs):
             yield translate("With early stopping, the model that was best on the validation samples is compared.")
             yield translate("Costs cover all rounds that were trained.")
-        if pairs[0].awaits_post_processing:
-            yield post_processing_note()
         if len(pairs) == 1 and "seed" in self._changes:
             yield translate("The seeds differ, which alone can change the partition and the result.")
         if len(pairs) == 1 and not pairs[0].shows_variation(self._quality(pairs)):
@@ -194,10 +202,6 @@ def _warning_notes(pairs: Sequence[Pair]) -> Iterator[str]:
 
 def few_evaluations_note() -> str:
     return translate("The runs differ in too few evaluations to allow for the variation between rounds.")
-
-
-def post_processing_note() -> str:
-    return translate("The changed step applies only after the last round.")
 
 
 def _over_seeds(pairs: Sequence[Pair], metric: Metric) -> Effect:

@@ -14,6 +14,7 @@ from ...disparity.gap_sources import GapSource
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ..report.run_metrics import GAPS, HELD_OUT_BALANCED, TEST_BALANCED, TOTALS, Metric, describe
 from ..report.wider_intervals import design_effect
+from ..store.lineage import branchings
 from .influence import Influence, client_influences, influence, paired_error
 from .record import Curve, Record
 from .rule import RECENT, Effect, of_single_runs, of_totals, shows_variation, with_sign_test
@@ -180,6 +181,22 @@ class Pair:
             record.finished and round >= record.reported_round for record, round in sides if record.post_processors
         ]
         return self._differs_in_post_processing and not any(is_done)
+
+    @property
+    def awaited_branch(self) -> int:
+        """A round after which only one run changed its settings, if it is compared before they acted; else 0."""
+        first, second = (
+            [(at.round, at.changes) for at in branchings(each.events)] for each in (self.before, self.after)
+        )
+        sides = (first, second, self.rounds[0]), (second, first, self.rounds[1])
+        awaited = (at[0] for own, other, compared in sides for at in own if at not in other and at[0] >= compared)
+        return max(awaited, default=0)
+
+    @property
+    def is_same_so_far(self) -> bool:
+        """Whether the runs are compared before their ends, and no score or cost tells them apart yet."""
+        names = {*self.before.scores, *self.after.scores, "upload_mb", "download_mb", "simulated", "epsilon"}
+        return self.is_cut_short and all(np.array_equal(*self.values(name), equal_nan=True) for name in names)
 
     @property
     def _differs_in_post_processing(self) -> bool:

@@ -151,4 +151,5 @@ def choice_text(run: Settings, path: str) -> str:
     label = translate_label(labels.field_label(cls or Experiment, field))
     if symbol := re.search(r"\b[α-ω]$", label):
         label = symbol[0]
-    return labels.capitalised(setting_text(f"{cls.slot}.{field}" if cls else path, label, value))
+    clients = count if isinstance(count := run.get("partition.clients"), int) else None
+    return labels.capitalised(setting_text(f"{cls.slot}.{field}" if cls else path, label, value, clients))

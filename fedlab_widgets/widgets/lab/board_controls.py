@@ -75,7 +75,7 @@ class BoardControls:
                 self._handle_curves(message)
             elif op == "restore":
                 self._session.restore()
-            elif op == "offer" and not self._is_lesson and (offer := offers.change_offer(state)[0]):
+            elif op == "offer" and (offer := offers.change_offer(state, not self._is_lesson)[0]):
                 offer.action()
             elif entry is not None:
                 self._change_run(entry, op, value)
@@ -98,7 +98,7 @@ class BoardControls:
         state, history = self._state, self._state.history
         with state.mutex, speaking(state.language):
             own, baselines = state.selected_run, self._offered_baselines()
-            offer, idle = (None, "") if self._is_lesson else offers.change_offer(state)
+            offer, idle = offers.change_offer(state, not self._is_lesson)
             conflict = state.conflicts.find() if state.is_shown else None
             can_restore = history.unrestored is not None and not state.is_busy
             others = [each for each in history.runs if each is not own and each.last_round]

@@ -112,7 +112,7 @@ def sentence_state(axis: Axis, curves: Sequence[Curve], settings: Sequence[Exper
     is_private = math.isfinite(own.summary("epsilon")[0])  # then its unit and caveats must be stated
     also = main_metrics(curves)[:1] + ["epsilon"] * is_private
     clauses, reasons = sentence(Contrast(before, after).at(), after[0], also=also)
-    against = translate("Against “{name}”, over {n} seeds [change ± 95% CI]:", name=name, n=len(seeds))
+    against = translate("Against “{name}”, over {n} seeds [95% CI]:", name=name, n=len(seeds))
     if len(seeds) == 1:
         against = translate("Against “{name}”, on one seed:", name=name)
     return {"heading": heading, "against": against, "clauses": clauses, "notes": [*reasons, *notes]}

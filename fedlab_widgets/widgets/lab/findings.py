@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from ...runs.comparison.contrast import Contrast, few_evaluations_note, post_processing_note
+from ...runs.comparison.contrast import Contrast, few_evaluations_note
 from ...runs.comparison.pair import Pair
 from ...runs.comparison.record import Record
 from ...runs.comparison.rule import RECENT, Effect, of_single_runs, quantile
@@ -47,9 +47,7 @@ class Findings:
                 arrows["gap"] = _arrows(self._gap_effects(pair.rounds))
         sentences = {criterion: sentence(difference, self._after.record, criterion) for criterion in criteria}
         for each in sentences.values():
-            if pair.awaits_post_processing:
-                each.reasons.append(post_processing_note())
-            elif any(clause.is_finding and _rests_on_few_rounds(pair, clause.metric) for clause in each.clauses):
+            if any(clause.is_finding and _rests_on_few_rounds(pair, clause.metric) for clause in each.clauses):
                 each.reasons.append(few_evaluations_note())
         return {"rounds": pair.rounds, "sentences": sentences, "arrows": arrows}
 

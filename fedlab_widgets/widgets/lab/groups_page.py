@@ -14,7 +14,6 @@ from ...core.threads import aside
 from ...disparity.reading import withheld
 from ...parts.task.base import Task
 from ...runs.report.headline import by_group
-from ...runs.report.run_names import run_names
 from ...runs.run import Run
 from ...runs.sample_errors import slices_in_steps
 from ..audit.save_audit import pictures
@@ -22,6 +21,7 @@ from ..disparity.slice_finder import SliceFinder
 from ..disparity.what_if import WhatIf
 from ..kit.closing import close_all
 from ..kit.field_texts import brief
+from ..state.run_names import name_alone
 
 _REVEALED: dict[Task, str] = {}   # task -> the sentence on its withheld attribute
 
@@ -39,8 +39,8 @@ class GroupsPage(w.VBox):
         self._panel: WhatIf | None = None
         super().__init__([w.HTML("<p>Start a run to see its fairness report.</p>")])
 
-    def show(self, run: Run) -> None:
-        """Read the run's last counts; where there is nothing to compare, say why."""
+    def show(self, run: Run, name: str = "") -> None:
+        """Read the last counts of the run that has this name in the lab; where there is nothing to compare, say why."""
         self.told, old, self.children = run, self.children, []
         self._panel = None
         close_all(old)
@@ -52,7 +52,7 @@ class GroupsPage(w.VBox):
                              self.slices]
             return
         revealed = w.HTML()
-        about = f"Run “{run_names([run.experiment])[0]}” on {brief(run.experiment.task)}."
+        about = f"Run “{name or name_alone(run.experiment)}” on {brief(run.experiment.task)}."
         self._panel = panel
         self._follow()
         panel.criterion.observe(lambda change: self.set_trait("criterion", change.new), "value")

@@ -77,7 +77,7 @@ class Panels:
 
         page = GroupsPage(lambda partition: actions.start_with(self._state, {"partition": partition}))
         traitlets.link((self._state, "criterion"), (page, "criterion"))
-        self._follow_run(page.show)
+        self._follow_run(lambda run: page.show(run, self._state.history.names().get(run.path.resolve(), "")))
         return page
 
     @cached_property
@@ -101,7 +101,9 @@ class Panels:
     def recorded(self) -> RunsTable:
         from ..runs.runs_table import RunsTable
 
-        table = RunsTable(self._state.folder, self._state.open_run)
+        table = RunsTable(self._state.folder, lambda run: self._state.open_run(run, label=table._name_of(run)))
+        table._lab_names = self._state.history.names
+        table.refresh()
         table.observe(self._read_titles, "table")
         self._state.observe(lambda _: table.refresh(), "run")
         return table

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from ...core.language import language, numerals, translate
 from ...core.spec.guarantee import Guarantee
+from ...core.text import size
 from ...disparity.criteria import CRITERIA
 from ...drawing.numbers import number
 from ...runs.comparison.beyond_final_values import ROUNDS_TO_TARGET
@@ -19,6 +20,7 @@ from ...runs.report.run_metrics import BALANCED, DISPARITIES, GAPS, ON_TEST_SET,
 
 DIRECTIONS = ("upload_mb", "download_mb")
 BYTES = (*DIRECTIONS, "megabytes")
+MAX_AMOUNTS = 3  # changes whose size is stated; the plots have the values themselves
 
 
 class Clause(NamedTuple):
@@ -43,6 +45,8 @@ class Sentence(NamedTuple):
 def sentence(difference: Difference, run: Record, criterion: str = "parity", also: Collection[str] = ()) -> Sentence:
     """State the leading metrics, and those of the worst client, the gap, privacy and bytes that clearly differ.
 
+    What no single metric shows comes first. Then come the gains, what did not clearly change, and the costs.
+
     Args:
         difference: Of two single runs, or over seeds.
         run: The run that is judged.
@@ -52,24 +56,35 @@ def sentence(difference: Difference, run: Record, criterion: str = "parity", als
     Returns:
         The sentence, in the language that is spoken.
     """
-    if difference.obstacle:
-        return Sentence([Clause("", translate("no verdict"))], [difference.obstacle])
     difference = _with_total_bytes(difference)
-    names = _stated_metrics(difference, criterion, also)
-    one_sided = [name for name in names if math.isnan(difference.effects[name].difference)]
-    shared = [name for name in names if name not in one_sided]
-    clauses = [
-        *(_one_sided_clause(difference.effects[name], run) for name in one_sided),
-        *_constant_clauses(difference),
+    names = [] if difference.obstacle else _stated_metrics(difference, criterion, also)
+    # ε is stated with its unit even if it is not compared.
+    unjudged = [name for name in names if name in difference.withheld and name != "epsilon"]
+    judged = [name for name in names if name not in unjudged]
+    remarks = [
+        *(_unjudged_clause(difference.effects[name], run) for name in unjudged),
+        *(() if difference.obstacle else _constant_clauses(difference)),
         *(Clause("", finding, is_finding=True) for finding in difference.findings),
-        *(_clause(difference, name, run) for name in shared),
     ]
+    moved = [name for name in judged if name != ROUNDS_TO_TARGET and difference.effects[name].direction]
+    clauses = [_clause(difference, name, run, name not in moved[MAX_AMOUNTS:]) for name in judged]
     if difference.constant[1] or _attack_persists(difference, run):
         clauses = list(map(_unpraised, clauses))
     elif "worse" in map(difference.verdicts.get, BALANCED):  # other scores then rise because a class is ignored
         clauses = [_unpraised(clause) if clause.metric not in TOTALS else clause for clause in clauses]
-    reasons = [difference.withheld[name] for name in (*shared, "worst_client") if name in difference.withheld]
-    return Sentence(clauses, list(dict.fromkeys(reasons)))
+    shared = [name for name in names if not math.isnan(difference.effects[name].difference)]
+    reasons = [difference.obstacle, *map(difference.withheld.get, (*shared, "worst_client"))]
+    clauses = [*remarks, *_gains_then_costs(clauses, difference)] or [Clause("", translate("no verdict"))]
+    return Sentence(clauses, list(dict.fromkeys(filter(None, reasons))))
+
+
+def _gains_then_costs(clauses: list[Clause], difference: Difference) -> list[Clause]:
+    """A change that is neither praised nor blamed comes last, since it only accompanies the others."""
+    gains, costs, others = ([each for each in clauses if each.good is good] for good in (True, False, None))
+    unclear = [each for each in others if not difference.effects[each.metric].direction]
+    if gains and costs:
+        costs[0] = costs[0]._replace(text=translate("but {cost}", cost=costs[0].text))
+    return [*gains, *unclear, *costs, *(each for each in others if each not in unclear)]
 
 
 def _unpraised(clause: Clause) -> Clause:
@@ -129,25 +144,29 @@ def _constant_clauses(difference: Difference) -> Iterator[Clause]:
         yield Clause("", translate("the reference {finding}", finding=before))
 
 
-def _one_sided_clause(effect: Effect, run: Record) -> Clause:
+def _unjudged_clause(effect: Effect, run: Record) -> Clause:
+    """The value of a metric that is not compared. It is a finding if only this run has it."""
     metric, what = effect.metric, _label(effect.metric, run)
     if math.isnan(effect.after):
         text = translate("{what} was {value} in the reference", what=what, value=_value(metric, effect.before))
         return Clause(metric.name, text)
     text = translate("{what} is {value}", what=what, value=_value(metric, effect.after))
-    return Clause(metric.name, text, is_finding=True)
+    return Clause(metric.name, text, is_finding=math.isnan(effect.before))
 
 
-def _clause(difference: Difference, name: str, run: Record) -> Clause:
+def _clause(difference: Difference, name: str, run: Record, has_amount: bool) -> Clause:
     effect = difference.effects[name]
     good = {"better": True, "worse": False}.get(effect.verdict)
     if name == "epsilon":
-        return _privacy_clause(difference, good)
-    what = _label(effect.metric, run)
-    before, after = _values(effect)
+        return Clause(name, _privacy_text(difference.guarantees[1], effect.after), effect.before != effect.after, good)
+    if name == ROUNDS_TO_TARGET:
+        return Clause(
+            name, translate("convergence was faster") if good else translate("convergence was slower"), True, good
+        )
+    text = _change_text(effect, _label(effect.metric, run), has_amount)
     if difference.seeds > 1 and name not in TOTALS and math.isfinite(effect.margin):
-        after = f"{after} [{_interval(effect)}]"
-    text = _change_text(effect, what=what, before=before, after=after)
+        low, high = (numerals(effect.metric.format(end, change=True)) for end in (effect.low, effect.high))
+        text = f"{text} [{translate('{low} to {high}', low=low, high=high)}]"
     if name in DISPARITIES and good is not None and DISPARITIES.isdisjoint(difference.leading):
         # A model that learns less also tells the groups apart less.
         quality = difference.effects.get(difference.quality)
@@ -160,38 +179,26 @@ def _clause(difference: Difference, name: str, run: Record) -> Clause:
     return Clause(name, text, bool(effect.direction), good)
 
 
-def _change_text(effect: Effect, **words: str) -> str:
-    if math.isnan(effect.margin):
-        return translate("{what} went from {before} to {after}", **words)
-    if effect.direction > 0:
-        return translate("{what} rose from {before} to {after}", **words)
-    if effect.direction < 0:
-        return translate("{what} fell from {before} to {after}", **words)
+def _change_text(effect: Effect, what: str, has_amount: bool) -> str:
     if effect.verdict == "equal":
-        return translate("{what} hardly changed ({before} to {after})", **words)
-    if effect.exceeds_tolerance:
-        return translate("{what} went from {before} to {after} (too noisy for a verdict)", **words)
-    return translate("no clear change in {what} ({before} to {after})", **words)
+        return translate("{what} hardly changed", what=what)
+    if not (effect.direction or effect.exceeds_tolerance):
+        return translate("no clear change in {what}", what=what)
+    has_risen = effect.difference > 0
+    if not has_amount:
+        return translate("{what} rose", what=what) if has_risen else translate("{what} fell", what=what)
+    words = {"what": what, "amount": _amount(effect)}
+    text = translate("{what} rose by {amount}", **words) if has_risen else translate("{what} fell by {amount}", **words)
+    return text if effect.direction else translate("{change} (too noisy for a verdict)", change=text)
 
 
-def _privacy_clause(difference: Difference, good: bool | None) -> Clause:
-    effect = difference.effects["epsilon"]
-    before, after = map(_guarantee_text, difference.guarantees, (effect.before, effect.after))
-    if before == after:
-        return Clause("epsilon", translate("both have {guarantee}", guarantee=after))
-    first, second = difference.guarantees
-    if first and second and first.caveat_kinds == second.caveat_kinds:  # they are stated once
-        before = _guarantee_text(first, effect.before, has_caveats=False)
-    return Clause("epsilon", translate("privacy went from {before} to {after}", before=before, after=after), True, good)
-
-
-def _guarantee_text(guarantee: Guarantee | None, epsilon: float, has_caveats: bool = True) -> str:
+def _privacy_text(guarantee: Guarantee | None, epsilon: float) -> str:
     if guarantee is None or math.isinf(epsilon):
-        return translate("no guarantee")
+        return translate("there is no privacy guarantee")
     unit = translate("per {unit}", unit=translate(guarantee.unit))
-    text = f"ε\u00a0=\u00a0{numerals(number(epsilon))} {unit}"
+    text = translate("the guarantee is {guarantee}", guarantee=f"ε\u00a0=\u00a0{numerals(number(epsilon))} {unit}")
     kinds = ", ".join(map(translate, guarantee.caveat_kinds))
-    return f"{text} ({translate('caveat: {kinds}', kinds=kinds)})" if kinds and has_caveats else text
+    return f"{text} ({translate('caveat: {kinds}', kinds=kinds)})" if kinds else text
 
 
 def _label(metric: Metric, run: Record) -> str:
@@ -216,30 +223,22 @@ def _label(metric: Metric, run: Record) -> str:
     return label[0].lower() + label[1:] if language() == "en" and label[1:2].islower() else label
 
 
-def _values(effect: Effect) -> tuple[str, str]:
-    metric = effect.metric
-    before = numerals(metric.format(effect.before)) if metric.unit == "points" else _value(metric, effect.before)
-    return before, _value(metric, effect.after)
+def _amount(effect: Effect) -> str:
+    """The size of a change: for bytes relative to the reference, and for fractions in points."""
+    metric, change = effect.metric, abs(effect.difference)
+    if metric.name not in BYTES:
+        text = numerals(metric.format(change).lstrip("+"))
+        return translate("{points} points", points=text) if metric.unit else text
+    if not effect.before:
+        return _value(metric, change)
+    percent = 100 * change / effect.before
+    return translate("{share:g}%", share=round(percent, 1 if 99 < percent < 100 else None))
 
 
 def _value(metric: Metric, value: float) -> str:
     if metric.name in BYTES:
-        return _amount(value)
+        return numerals(size(value * 1e6))
     if metric.unit == "%":
         return translate("{share:.1f}%", share=100 * value)
     text = numerals(metric.format(value))
     return translate("{points} points", points=text) if metric.unit else text
-
-
-def _amount(megabytes: float) -> str:
-    """To three digits, as beside the plot of the bytes."""
-    unit, factor = ("kB", 1e3) if megabytes < 0.9995 else ("MB", 1.0) if megabytes < 999.5 else ("GB", 1e-3)
-    return f"{numerals(number(megabytes * factor))}\u00a0{unit}"
-
-
-def _interval(effect: Effect) -> str:
-    metric = effect.metric
-    if effect.direction and effect.margin >= abs(effect.difference):  # the verdict rests on a limit
-        low, high = (numerals(metric.format(end, change=True)) for end in (effect.low, effect.high))
-        return translate("{low} to {high}", low=low, high=high)
-    return numerals(f"{metric.format(effect.difference, change=True)} ± {metric.format(effect.margin)}")

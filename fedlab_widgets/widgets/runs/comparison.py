@@ -29,15 +29,17 @@ STATUS = {"going on": "running", "cut off": "interrupted"}   # the states of `fl
 class Ticked:
     """Runs to compare, given newest first. The oldest is the reference for the others."""
 
-    def __init__(self, runs: Sequence[Listed]):
-        names = titles(runs)[::-1]
-        self.listed = {name if names.count(name) == 1 else f"{name} ({i + 1})": run
-                       for i, (name, run) in enumerate(zip(names, runs[::-1], strict=True))}
+    def __init__(self, runs: Sequence[Listed], names: Sequence[str] = ()):
+        self.listed: dict[str, Listed] = {}
+        for name, run in zip(reversed(names or titles(runs)), reversed(runs), strict=True):
+            while name in self.listed:   # labs have named both alike
+                name = f"{name}, {run.path.name}"
+            self.listed[name] = run
         readable = {}
         for name, listed in self.listed.items():
             with suppress(BadInput):   # a damaged record: its row in the table of runs says so
-                if (run := Run(listed.path)).rows:
-                    readable[name] = run
+                if (stored := Run(listed.path)).rows:
+                    readable[name] = stored
         self.results = Comparison(readable, line_styles([self.listed[name].about.colour for name in readable], MOST))
 
     def html(self, metric: str = "", x: str = "rounds") -> str:
@@ -66,6 +68,18 @@ class Ticked:
         for path, label in labels.items():
             yield _line(translate_label(label) if twice[label] == 1 else path,
                         [plain(run.settings[path]) if path in run.settings else "–" for run in runs], path)
+        arguments = [self._reader_arguments(name) for name in self.listed]
+        for name in dict.fromkeys(name for each in arguments for name in each if name != "name"):
+            if len({each.get(name) for each in arguments}) > 1:
+                label = translate("Excluded columns") if name == "exclude" else name
+                yield _line(label, [each.get(name, "–") for each in arguments], f"task.{name}")
+
+    def _reader_arguments(self, name: str) -> dict[str, str]:
+        """How a run's own data were read."""
+        with suppress(BadInput, KeyError):   # a part that is not defined in this process, or a run without results
+            task = self.results.runs[name].experiment.task
+            return task.reader_arguments | {"exclude": ", ".join(task.excluded_columns) or "–"}
+        return {}
 
     def _holder(self, path: str) -> Experiment:
         """An experiment that has this setting, for its label."""

@@ -71,6 +71,7 @@ class RunsTable(anywidget.AnyWidget):
         self.folder, self.on_open = Path(folder).expanduser(), on_open
         self._lock, self._language = threading.RLock(), language()
         self._runs: dict[str, tuple[Listed, str]] = {}   # by the path under `folder`, newest first, with their names
+        self._lab_names: Callable[[], dict[Path, str]] = dict   # by folder, those of the runs that a lab holds
         self._ticked: list[str] = []
         self._compared: Ticked | None = None
         self._metric, self._x = "", "rounds"
@@ -84,12 +85,17 @@ class RunsTable(anywidget.AnyWidget):
         """Reload the list of runs. Safe to call from any thread."""
         with self._lock, speaking(self._language):
             runs = find(self.folder) if self.folder.is_dir() else []
-            names = titles(runs, apart=("task",))
+            in_lab = self._lab_names()
+            names = [name if run.about.title else in_lab.get(run.path.resolve(), name)
+                     for run, name in zip(runs, titles(runs, apart=("task",)), strict=True)]
             self._runs = {run.path.relative_to(self.folder).as_posix(): (run, name)
                           for run, name in zip(runs, names, strict=True)}
             self._ticked = [key for key in self._ticked if key in self._runs]
             self._compare()
             self._tell()
+
+    def _name_of(self, run: Run) -> str:
+        return next((name for each, name in self._runs.values() if each.path.resolve() == run.path.resolve()), "")
 
     def _asked(self, _widget: Any, message: Any, _buffers: Any) -> None:
         """What the page sends; `key` names a run, and nothing but a run that was found can be meant."""
@@ -155,16 +161,15 @@ class RunsTable(anywidget.AnyWidget):
 
     def _save(self, _message: dict) -> None:
         """Save the ticked runs as a page, oldest first. It takes seconds, so the table goes on answering."""
-        ticked = [run.path for key, (run, _) in reversed(self._runs.items()) if key in self._ticked]
         if self._saving.acquire(blocking=False):
             self.saved = translate("Saving the page …")
-            aside(self._write_page, ticked)
+            aside(self._write_page, dict(reversed(self._ticked_runs().items())))
 
-    def _write_page(self, folders: list[Path]) -> None:
+    def _write_page(self, runs: dict[Listed, str]) -> None:
         try:
             with speaking(self._language):
                 path = free_path(self.folder / f"{datetime.now():%Y-%m-%dT%H-%M-%S}-comparison.html")
-                self.saved = saved_page(save_page(path, [Run(folder) for folder in folders]))
+                self.saved = saved_page(save_page(path, [Run(run.path) for run in runs], [*runs.values()]))
         except Exception as error:   # on a thread, nobody else would see it
             self.saved = f'<p class=flr-said role="alert">{escape(str(error))}</p>'
         finally:
@@ -176,9 +181,13 @@ class RunsTable(anywidget.AnyWidget):
             raise BadInput(translate("That run no longer exists."))
         return self._runs[key]
 
+    def _ticked_runs(self) -> dict[Listed, str]:
+        """With their names in the table, newest first."""
+        return dict(each for key, each in self._runs.items() if key in self._ticked)
+
     def _compare(self) -> None:
-        ticked = sorted((self._runs[key][0] for key in self._ticked), key=lambda run: run.began, reverse=True)
-        self._compared = Ticked(ticked) if len(ticked) > 1 else None
+        ticked = self._ticked_runs()
+        self._compared = Ticked([*ticked], [*ticked.values()]) if len(ticked) > 1 else None
         self._plot({})
 
     def _plot(self, message: dict) -> None:

@@ -165,11 +165,11 @@ def _relations(chips: Selection, own: int) -> dict[str, Any]:
     if not chips.runs:
         return {}
     run = chips.runs[own]
-    found = {i: relation(other.experiment, run.experiment, *([at.round for at in each.branch_points]
-                                                             for each in (other, run)))
+    found = {i: relation(other.experiment, run.experiment, other.branch_points, run.branch_points)
              for i, other in enumerate(chips.runs)
              if i != own and other.rows and data(other.experiment) == data(run.experiment)}
-    against = chips.reference if own == chips.selected and chips.reference in found else nearest(found, own)
+    closest = nearest(found, own, [i for i in found if chips.runs[i].status != "finished"])
+    against = chips.reference if own == chips.selected and chips.reference in found else closest
     return {"against": against,
             "relations": {i: each._replace(text=without_folders(each.text))._asdict() for i, each in found.items()}}
 

@@ -115,7 +115,6 @@ def train_live(state: LabState) -> None:
         state.select(trained, with_settings=False)
     else:
         state.trainer.start(settings.experiment, settings.choices)
-        state.history.name_first_run()
 
 
 def _baseline(e: Experiment, key: str) -> tuple[str, Experiment] | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
@@ -17,7 +18,7 @@ from ...runs.store.stored_run import StoredRun
 from .phase import AT_WORK, Phase
 from .run_changes import Relation, data, nearest, relation
 from .run_entry import RunEntry
-from .run_names import names_for
+from .run_names import name_against, names_for
 from .runner import Runner
 from .settings.derivation import Choices
 
@@ -59,12 +60,12 @@ class History:
         entry.style = max(about.colour - 1, 0)
         if baseline:
             self.pinned = None
-        entry.label = self._free_name(entry, about.label or label)
+        self._name(entry, about.label or label, is_stored=runner.phase not in AT_WORK)
         self.runs = (*self.runs, entry)
         self.use(entry)
         return entry
 
-    def add_stored(self, run: Run, experiment: Experiment | None = None) -> RunEntry:
+    def add_stored(self, run: Run, experiment: Experiment | None = None, label: str = "") -> RunEntry:
         """The entry of a recorded run, which is added unless it is there. A branch brings its parent."""
         if known := self.find(run.path):
             if known.runner.phase not in AT_WORK and len(run.rows) != known.last_round:  # it went on elsewhere
@@ -72,7 +73,7 @@ class History:
             return known
         runner = Runner()
         runner.read(run, experiment)
-        return self.add(runner, baseline=self._parent(runner))
+        return self.add(runner, label=label, baseline=self._parent(runner))
 
     def add_variation(self, variation: Variation) -> None:
         self.variations = (*self.variations, variation)
@@ -96,11 +97,15 @@ class History:
     def find(self, path: Path) -> RunEntry | None:
         return next((each for each in self.runs if each.path == path.resolve()), None)
 
+    def names(self) -> dict[Path, str]:
+        """The runs' names by their folders, for pages that list or read these."""
+        return {each.path: each.name for each in self.runs if each.path}
+
     def finished(self, e: Experiment) -> RunEntry | None:
         """The latest run that has trained exactly this experiment to its end."""
         for entry in reversed(self.runs):
-            is_stored = entry.runner.phase is Phase.DONE and entry.path and entry.path.exists()
-            if is_stored and entry.experiment == e and not entry.branch_rounds and not entry.edited_code(e):
+            is_stored = entry.is_finished and entry.path and entry.path.exists()
+            if is_stored and entry.experiment == e and not entry.branch_points and not entry.edited_code(e):
                 return entry
         return None
 
@@ -110,13 +115,21 @@ class History:
         return [each for each in self.runs if each is not entry and each.last_round and data(each.experiment) == own]
 
     def reference(self, entry: RunEntry) -> RunEntry | None:
-        """What a run is compared with: the pinned run, its baseline, or else the earlier run that differs least."""
+        """What a run is compared with: the pinned run, its baseline, or else the `nearest` run.
+
+        An unfinished baseline, such as the paused parent of a branch, gives way to a finished run of its settings.
+        """
         others = {each.place: each for each in self.comparable(entry)}
-        for chosen in (self.pinned, entry.baseline):
-            if chosen and chosen.place in others:
-                return chosen
+        if self.pinned and self.pinned.place in others:
+            return self.pinned
+        if (baseline := entry.baseline) and baseline.place in others:
+            if baseline.is_finished:
+                return baseline
+            finished = (each for each in others.values() if each.is_finished)
+            return next((each for each in finished if not self.relation(each, baseline).distance), baseline)
         relations = {place: self.relation(other, entry) for place, other in others.items()}
-        return others.get(nearest(relations, entry.place) or 0)
+        unfinished = [place for place, other in others.items() if not other.is_finished]
+        return others.get(nearest(relations, entry.place, unfinished) or 0)
 
     def drawn_with(self, entry: RunEntry) -> list[RunEntry]:
         """The recent runs that can be drawn beside a run, its reference first. That becomes recent if it is not."""
@@ -131,7 +144,7 @@ class History:
         key = other.place, entry.place
         found = self._relations.get(key)
         if found is None:
-            found = relation(other.experiment, entry.experiment, other.branch_rounds, entry.branch_rounds)
+            found = relation(other.experiment, entry.experiment, other.branch_points, entry.branch_points)
             if entry.events:  # until then, its branch points are unknown
                 self._relations[key] = found
         return found
@@ -141,12 +154,19 @@ class History:
             StoredRun(entry.path).tell(title=title)
             self.read_titles()
 
-    def name_first_run(self) -> None:
-        """Once there are two runs, name the first after what differs too, such as "α 0.5" beside "α 0.1"."""
-        if len(self.runs) == 2 and (first := self.runs[0]) in self.comparable(self.runs[1]):
-            second = self.runs[1]
-            first.label = next((name for name in names_for(first, second, second) if name != second.name), first.label)
-            self.store_label(first)
+    def name_origin(self, entry: RunEntry) -> None:
+        """Name the first run on a new run's data after what differs too, such as "α 0.5" beside "α 0.1"."""
+        if not (earlier := self.comparable(entry)) or (origin := earlier[0]).branch_points:
+            return
+        twins = [each for each in earlier if each.experiment == origin.experiment and not each.branch_points]
+        others = [each.experiment for each in self.recent if each is entry or each in earlier]
+        if name := name_against(origin.experiment, others):
+            for twin in twins:
+                twin.label = ""
+            for twin in twins:
+                self._name(twin, name)
+                if _about(twin.path).label:  # the folder of a run that was only opened stays as it is
+                    self.store_label(twin)
 
     def read_titles(self) -> None:
         """Follow runs that were renamed in their folders."""
@@ -159,12 +179,17 @@ class History:
             with suppress(BadInput, DiskProblem):  # the run itself reports a folder that cannot be written
                 StoredRun(entry.path).tell(label=entry.label, colour=entry.style + 1)
 
-    def _free_name(self, entry: RunEntry, label: str) -> str:
-        origin = next(iter(self.comparable(entry)), None)
-        names = [label] if label else names_for(entry, origin, self.reference(entry))
+    def _name(self, entry: RunEntry, label: str, is_stored: bool = False) -> None:
+        """Give a run a label that no other has. A stored label may end in a number, so it never gets another."""
         taken = {each.name for each in self.runs}
-        numbered = (with_number(names[0], n) for n in count(2))
-        return next(name for some in (names, numbered) for name in some if name not in taken)
+        if is_stored and label and label not in taken:
+            entry.label = label
+            return
+        origin = next(iter(self.comparable(entry)), None)
+        names = [label] if label and not is_stored else names_for(entry, origin, self.reference(entry))
+        entry.stem = next((name for name in names if name not in taken), names[0])
+        numbered = (with_number(entry.stem, n, sys.maxsize) for n in count(1))
+        entry.label = next(name for name in numbered if name not in taken)
 
     def _parent(self, branch: Runner) -> RunEntry | None:
         """A branch's parent. The branch has a copy of its events, so its folder need not exist."""

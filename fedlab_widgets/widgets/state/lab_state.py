@@ -227,12 +227,12 @@ class LabState(traitlets.HasTraits):
                 self._trained_live = self.settings.experiment
             self._report_failure()
 
-    def open_run(self, run: Run, experiment: Experiment | None = None) -> None:
-        """Add a recorded run to the history, and select it."""
+    def open_run(self, run: Run, experiment: Experiment | None = None, label: str = "") -> None:
+        """Add a recorded run to the history, and select it. `label` is the name under which the user has seen it."""
         with self.changing():
             if self.trainer.current and not self.is_live:
                 raise BadInput(RUN_IN_PROGRESS)
-            self.select(self.history.add_stored(run, experiment))
+            self.select(self.history.add_stored(run, experiment, label))
 
     def remove(self, entry: RunEntry) -> None:
         """Take a run out of the history, unless it is in progress. Its folder stays."""
@@ -286,7 +286,7 @@ class LabState(traitlets.HasTraits):
             entry, (e, run) = self.selected_run, self.subject
             if self.selected_curves and not self.is_edited:
                 return self.selected_curves.code()
-            if entry and (self.branching.offered or entry.branch_rounds and not self.is_edited):
+            if entry and (self.branching.offered or entry.branch_points and not self.is_edited):
                 code = self.branching.code(entry)
             elif self.example and self.example.reference and self.example.describes(e):
                 code = self.example.code()

@@ -13,6 +13,7 @@ from ...experiments.experiment import Experiment
 from .demonstrating import costs, demonstrate, example_of
 from .lab_state import LabState
 from .phase import Phase
+from .run_entry import RunEntry
 from .settings.main_controls import controls
 
 
@@ -27,9 +28,9 @@ class Offer(NamedTuple):
 def repeatable(state: LabState) -> dict[str, Experiment]:
     """The reference and the selected run by name, if a sweep can train them, and more than their seed differs."""
     own = state.selected_run
-    if own is None or state.is_training or own.runner.phase is not Phase.DONE or own.experiment.task.at_sites:
+    if own is None or state.is_training or not own.is_finished or own.experiment.task.at_sites:
         return {}
-    if (reference := state.history.reference(own)) is None or own.branch_rounds or reference.branch_rounds:
+    if (reference := state.history.reference(own)) is None or own.branch_points or reference.branch_points:
         return {}
     relation = state.history.relation(reference, own)
     if relation.distance <= ("seed" in relation.keys):
@@ -62,11 +63,19 @@ def scenario_offer(state: LabState, key: str = "") -> Offer | None:
     return Offer(label, partial(demonstrate, state, entry), translate("Preparing the demonstration…") * bool(needs))
 
 
-def change_offer(state: LabState) -> tuple[Offer | None, str]:
-    """The `scenario_offer` for what tells the selected run from its reference, and why that cannot help here."""
+def change_offer(state: LabState, with_scenarios: bool = True) -> tuple[Offer | None, str]:
+    """What follows up the comparison with the reference, and why.
+
+    That is to finish a reference that stopped sooner, or else the `scenario_offer` for what tells the two runs apart.
+    """
     own = state.selected_run
-    reference = own and state.is_shown and not (state.is_training or state.is_edited) and state.history.reference(own)
+    reference = own and not (state.is_training or state.is_edited) and state.history.reference(own)
     if not (own and reference):
+        return None, ""
+    if reference.run and reference.runner.phase is Phase.STOPPED and reference.last_round < own.last_round:
+        why = translate("“{name}” has not finished.", name=reference.name)
+        return Offer(translate("Finish the reference"), partial(_finish, state, reference, own)), why
+    if not (with_scenarios and state.is_shown):
         return None, ""
     from .settings.featured import SUBJECTS, why_idle
 
@@ -75,3 +84,8 @@ def change_offer(state: LabState) -> tuple[Offer | None, str]:
         if offer := scenario_offer(state, key):
             return offer, why_idle(key, controls(e, None)[key].value, e)
     return None, ""
+
+
+def _finish(state: LabState, reference: RunEntry, own: RunEntry) -> None:
+    with state.changing():
+        state.trainer.finish(reference, then=lambda _: state.select(own, with_settings=False))

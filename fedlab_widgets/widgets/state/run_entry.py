@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from ...core.events import Event, RoundEnded, Started
+from ...core.events import Branched, Event, RoundEnded, Started
 from ...core.user_code.user_objects import edited_parts
 from ...experiments.experiment import Experiment
 from ...runs.run import Run
 from ...runs.store.lineage import branchings
-from .phase import AT_WORK
+from .phase import AT_WORK, Phase
 from .runner import Runner
 from .settings.derivation import Choices
 
@@ -23,6 +23,7 @@ class RunEntry:
         place: Orders and identifies it in the history.
         choices: Those with which the user started it; None for a baseline or a stored run.
         label: Its name until the user gives it a title.
+        stem: The label without the number of a repetition; "" if the label came from the run's folder.
         style: Its colour, and its dash pattern while another run is selected.
         baseline: The run that was trained for it to be compared with, or its parent.
     """
@@ -31,6 +32,7 @@ class RunEntry:
     place: int
     choices: Choices | None = None
     label: str = ""
+    stem: str = ""
     title: str = ""
     style: int = 0
     baseline: RunEntry | None = None
@@ -62,9 +64,13 @@ class RunEntry:
         return next((event.round for event in reversed(self.events) if isinstance(event, RoundEnded)), 0)
 
     @property
-    def branch_rounds(self) -> list[int]:
-        """The rounds after which its settings changed."""
-        return [point.round for point in branchings(self.events)]
+    def is_finished(self) -> bool:
+        return self.runner.phase is Phase.DONE
+
+    @property
+    def branch_points(self) -> list[Branched]:
+        """Where its settings changed."""
+        return branchings(self.events)
 
     def edited_code(self, e: Experiment) -> list[str]:
         """The names of the user's classes and objects in an experiment that have changed since this run started."""

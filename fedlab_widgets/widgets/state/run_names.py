@@ -10,19 +10,20 @@ from ...core.language import translate
 from ...core.text import without_folders
 from ...drawing.short_names import elided
 from ...experiments.experiment import Experiment
+from ...experiments.labels import EXAMPLES
 from ...runs.comparison.changes import Cause, setting_changes
 from ...runs.report.run_names import run_names, with_number
 from ...runs.store.lineage import branchings, experiment_in
 from ..kit import field_texts
-from .run_changes import worded_choices
 from .run_entry import RunEntry
+from .settings.choice_words import WordedChoice, worded_choices
 from .settings.main_controls import controls
 from .settings.trial import USUAL
 
 if TYPE_CHECKING:
     from .curves.curve_sweep import CurveSweep
 
-LONGEST = 32  # characters of a name that lists changes
+LONGEST = 36  # characters of a name that lists changes
 MENUS = ("method", "aggregate", "fairness", "privatise", "encode")
 
 
@@ -38,11 +39,11 @@ def names_for(run: RunEntry, origin: RunEntry | None, reference: RunEntry | None
     if name := _branch_name(e, run.events):
         return [name]
     if origin is None or reference is None:
-        return [*run_names([e]), elided(without_folders(field_texts.title(e.task)), LONGEST)]
+        return [name_alone(e), elided(without_folders(field_texts.title(e.task)), LONGEST)]
     latest, every = worded_choices(reference.experiment, e), worded_choices(origin.experiment, e)
-    if not (latest and every):  # a repetition, which is numbered
-        twin = origin if latest else reference
-        return [twin.label] if twin.experiment.name == e.name else [*run_names([e]), twin.label]
+    twin = next((each for each, found in ((reference, latest), (origin, every)) if not found), None)
+    if twin and twin.stem and not twin.branch_points:  # a repetition, which is numbered
+        return [twin.stem] if twin.experiment.name == e.name else [*run_names([e]), twin.stem]
     # A change back to the origin's value goes unnamed. One within an entry, such as DP-SGD's ε, is only in `latest`.
     undone = {each.key for each in worded_choices(origin.experiment, reference.experiment)} - {
         each.key for each in every
@@ -50,12 +51,27 @@ def names_for(run: RunEntry, origin: RunEntry | None, reference: RunEntry | None
     if any(each.key == "method" for each in every):  # its name has the method's own numbers
         undone |= {change.path for change in setting_changes(origin.experiment, e) if change.cause == Cause.METHOD}
     named = [*(each for each in latest if each.key not in undone), *every]
-    return [_listed([*dict.fromkeys(without_folders(each.name) for each in named)])]
+    return [_listed(named) if every else name_alone(e)]
+
+
+def name_alone(e: Experiment) -> str:
+    """The name of a run that has no other to differ from: the entries that were chosen, or else its method."""
+    return elided(without_folders(", ".join(_common_choices([e]) or run_names([e]))), LONGEST)
+
+
+def name_against(e: Experiment, others: Sequence[Experiment]) -> str:
+    """The name of a reference: what it has where the others differ, such as "No mitigation"; "" if none does."""
+    found: dict[str, WordedChoice] = {}
+    for other in others:
+        for choice in worded_choices(other, e):
+            found.setdefault(choice.key, choice)
+    return _listed([*found.values()]) if found else ""
 
 
 def branch_name(before: Experiment, after: Experiment, round: int) -> str:
     """The name of a run whose settings changed after a round."""
-    return translate("{change} after round {round}", change=run_names([before, after], most=22)[1], round=round)
+    change = name_against(after, [before]) or name_alone(after)
+    return translate("{change} after round {round}", change=change, round=round)
 
 
 def chip_names(runs: Sequence[tuple[str, Experiment, Sequence[Event]]]) -> list[str]:
@@ -82,7 +98,7 @@ def curve_names(curves: Sequence[CurveSweep]) -> list[str]:
     for curve in curves:
         others = [other for other in curves if other is not curve]
         words = _curve_differences(others[0], curve) if others else []
-        name = elided(", ".join(words or _common_choices(curve)), LONGEST)
+        name = elided(", ".join(words or _curve_choices(curve)), LONGEST)
         names.append(with_number(name, len(names) + 1) if name in names else name)
     return names
 
@@ -94,13 +110,22 @@ def _curve_differences(other: CurveSweep, curve: CurveSweep) -> list[str]:
     return [change.name for change in worded_choices(before, after)]
 
 
-def _common_choices(curve: CurveSweep) -> list[str]:
-    """The entries other than the defaults that all values share; or else their method or dataset."""
+def _curve_choices(curve: CurveSweep) -> list[str]:
+    """The entries that all values share; or else their method or dataset."""
+    cells = [*curve.cells.values()] or [curve.settings]
+    first, *rest = (controls(e, None) for e in cells)
+    is_varied = any(key == curve.axis.key or each[key] != first[key] for key in MENUS[:2] for each in (first, *rest))
+    return _common_choices(cells, curve.axis.key) or [first["task" if is_varied else "method"].text]
+
+
+def _common_choices(experiments: Sequence[Experiment], varied: str = "") -> list[str]:
+    """The entries other than the defaults that all have."""
     usual = controls(USUAL, None)
-    first, *rest = (controls(e, None) for e in curve.cells.values() or [curve.settings])
-    shared = [key for key in MENUS if key != curve.axis.key and all(each[key] == first[key] for each in rest)]
-    chosen = [first[key].text for key in shared if first[key].value not in ("", usual[key].value)]
-    return [*dict.fromkeys(chosen)] or [first["method" if {"method", "aggregate"} <= {*shared} else "task"].text]
+    first, *rest = (controls(e, None) for e in experiments)
+    shared = [key for key in MENUS if key != varied and all(each[key] == first[key] for each in rest)]
+    is_example = experiments[0].name in EXAMPLES  # its method is the default
+    chosen = [key for key in shared if first[key].value and first[key].text != usual[key].text]
+    return [*dict.fromkeys(first[key].text for key in chosen if not (key == "method" and is_example))]
 
 
 def _branch_name(e: Experiment, events: Sequence[Event]) -> str:
@@ -109,7 +134,8 @@ def _branch_name(e: Experiment, events: Sequence[Event]) -> str:
     return branch_name(experiment_in(points[-1].round, e, events), e, points[-1].round)
 
 
-def _listed(names: Sequence[str]) -> str:
-    """As many of the names as fit, with an ellipsis for the others."""
+def _listed(choices: Sequence[WordedChoice]) -> str:
+    """As many of their names as fit, with an ellipsis for the others."""
+    names = [*dict.fromkeys(without_folders(choice.name) for choice in choices)]
     texts = [", ".join(names), *(", ".join([*names[:count], "…"]) for count in range(len(names) - 1, 0, -1))]
     return next((text for text in texts if len(text) <= LONGEST), elided(texts[-1], LONGEST))

@@ -65,7 +65,9 @@ class Trainer:
         def launch(reference: RunEntry | None) -> None:
             runner = Runner(self._seconds() / e.rounds)
             runner.start(e, self.folder(e), paused=paused, numbered=True, **self.options.where(e))
-            self._enter(self.history.add(runner, choices, name, baseline=reference))
+            self._enter(entry := self.history.add(runner, choices, name, baseline=reference))
+            if not (baseline and reference and reference.label == translate(baseline[0])):
+                self.history.name_origin(entry)
 
         trained = baseline and self.history.finished(cut(baseline[1]))
         if baseline is None or trained:
@@ -82,7 +84,8 @@ class Trainer:
         self.refused_round = round
         runner = Runner(self._seconds() / e.rounds)
         runner.branch(parent.runner, round, e, self.folder(e), paused, **self.options.where(e))
-        self._enter(self.history.add(runner, choices, label, baseline=parent))
+        self._enter(entry := self.history.add(runner, choices, label, baseline=parent))
+        self.history.name_origin(entry)
 
     def resume(self, entry: RunEntry, e: Experiment, paused: bool = False) -> None:
         """Go on with a stopped run. Raises BadInput if the user's code in `e` is no longer the run's."""
@@ -94,6 +97,12 @@ class Trainer:
             entry.runner.seconds_a_round = self.options.seconds / e.rounds
         if entry.runner.resume(paused, **self.options.where(e)):
             self.current, self.refused = entry, None
+
+    def finish(self, reference: RunEntry, then: Callable[[RunEntry], object]) -> None:
+        """Train a stopped reference to its end, at full speed like a baseline, and then call a function with it."""
+        self.resume(reference, reference.experiment)
+        reference.runner.seconds_a_round = 0.0
+        self._queued = then if self.current else None
 
     def stop(self) -> None:
         """Stop the run in progress, and with a baseline also the experiment that would follow it."""

@@ -18,7 +18,7 @@ from fedlab_widgets.runs import trackers
 from fedlab_widgets.runs.report.differences import differing, settings
 from fedlab_widgets.runs.report.run_names import run_names
 from fedlab_widgets.widgets.share.menus import stated
-from fedlab_widgets.widgets.state.run_changes import worded_choices
+from fedlab_widgets.widgets.state.settings.choice_words import worded_choices
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 X = np.random.default_rng(0).uniform(10, 90, size=(60, 3)).round(4)

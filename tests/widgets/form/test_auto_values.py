@@ -48,10 +48,10 @@ def test_automatic_steps_become_the_automatic_epochs(optimiser):
 def test_typing_epsilon_says_what_followed(form):
     said = choose(form.settings, "epsilon", 3)
     rate = form.settings.experiment.local.lr
-    assert said == f"DP-SGD is now on. Adjusted automatically: learning rate 0.1 → {rate}."
+    assert said == f"DP-SGD is now on. Adjusted automatically: learning rate {rate}."
     assert f"learning rate {rate} (auto)" in form.sections["Local training"].summary()
     assert form.sections["Privacy"].summary() == "DP-SGD (see Local training); no client-level mechanism"
     for key, value in (("epsilon", 1), ("rounds", 10)):
         rate = form.settings.experiment.local.lr
         said = choose(form.settings, key, value)
-        assert said == f"Adjusted automatically: learning rate {rate} → {form.settings.experiment.local.lr}."
+        assert said == f"Adjusted automatically: learning rate {form.settings.experiment.local.lr}."

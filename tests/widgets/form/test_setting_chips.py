@@ -46,7 +46,7 @@ def form():
 
 @pytest.mark.parametrize("path, value, word", [
     ("local.lr", 0.5, "0.5"), ("rounds", 7, "7"), ("seed", 3, "3"), ("local.steps", 4, "4"),
-    ("schedule.sampler", fl.UniformSampler(m=7), "7"), ("schedule.clients", (0, 1, 2, 5), "0–2, 5"),
+    ("schedule.sampler", fl.UniformSampler(m=6), "50%"), ("schedule.clients", (0, 1, 2, 5), "0–2, 5"),
     ("attack", fl.SignFlip(malicious=0.2, scale=10), "20%"), ("aggregate.f", 1, "1"), ("evaluate.every", 5, "5"),
     ("net", nn.Linear(3, 2), "Linear"), ("evaluate.readings", PLAIN.evaluate.readings[::-1], "Accuracy")])
 def test_one_change_is_one_chip_that_undoes_it(path, value, word):

@@ -7,7 +7,7 @@ from pydantic import Field
 
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.shared_numbers import kept_numbers
-from fedlab_widgets.widgets.state.run_changes import worded_choices
+from fedlab_widgets.widgets.state.settings.choice_words import worded_choices
 from fedlab_widgets.widgets.state.settings.first_screen import choose
 from fedlab_widgets.widgets.state.settings.lesson_controls import lesson_controls
 from fedlab_widgets.widgets.state.settings.main_controls import controls

@@ -94,7 +94,7 @@ def test_start_runs_the_current_definition(cell, lab, edit):
     second = started(lab)
     assert second.rows[0]["update_norm"] == pytest.approx(2 * first.rows[0]["update_norm"])
     assert [label for label, _ in menu.options].count("mine") == 1 and menu.label == "mine"
-    assert run_changes.relation(first.experiment, second.experiment).text == "mine was changed"
+    assert run_changes.relation(first.experiment, second.experiment).text == "mine, edited"
 
 
 def test_a_stopped_run_resumes_only_with_its_own_code(cell, lab, tmp_path):

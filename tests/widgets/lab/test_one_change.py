@@ -16,8 +16,8 @@ from fedlab_widgets.runs.store.run_list import find
 from fedlab_widgets.widgets.runs.comparison import Ticked
 from fedlab_widgets.widgets.state.baselines import baseline_of
 from fedlab_widgets.widgets.state.curves.actions import REPEATS
-from fedlab_widgets.widgets.state.run_changes import Relation, nearest, relation, worded_choices
-from fedlab_widgets.widgets.state.settings.main_controls import CONTROLS
+from fedlab_widgets.widgets.state.run_changes import Relation, nearest, relation
+from fedlab_widgets.widgets.state.settings.choice_words import worded_choices
 
 from .test_what_the_screen_shows import ask, chips, page_of
 
@@ -51,8 +51,8 @@ def test_only_the_users_choices_count(before, after, names):
 
 @pytest.mark.parametrize("name", ["fedavg", "mine"])
 @pytest.mark.parametrize(("before", "after", "numbers"), [
-    (fl.FedAdam(lr=0.7), fl.FedYogi(lr=0.004), ["0.7", "0.004"]), (fl.FedAvg(), fl.FedProx(mu=2.5), ["2.5"]),
-    (fl.FedLC(tau=3), fl.FedProx(), ["3"]), (fl.FedAdagrad(), fl.FedBuff(), []), (fl.FedRep(), fl.HeteroFL(), [])])
+    (fl.FedAdam(lr=0.7), fl.FedYogi(lr=0.004), ["0.004"]), (fl.FedAvg(), fl.FedProx(mu=2.5), ["2.5"]),
+    (fl.FedLC(tau=3), fl.FedProx(), []), (fl.FedAdagrad(), fl.FedBuff(), []), (fl.FedRep(), fl.HeteroFL(), [])])
 def test_a_change_of_method_states_the_values_that_the_user_gave(name, before, after, numbers):
     found = relation(*(USUAL.changed(name=name).changed(method=method) for method in (before, after)))
     assert found.keys == ("method",) and re.findall(r"\d[\d.]*", found.text) == numbers
@@ -67,7 +67,7 @@ def test_a_featured_choice_is_one_change_in_its_menus_words(screen, key):
         e = s.set(**{key: value})
         if dict(e) != dict(USUAL) and s.notice["kind"] != "conflict":
             first, *more = worded_choices(USUAL, e)
-            assert (first.key, first.name) == (key, labels[value]) and first.text.startswith(CONTROLS[key][0])
+            assert (first.key, first.name) == (key, labels[value])
             assert [change.key for change in more] == ["local.batch"] * e.partition.splits_columns, value
             assert relation(e, USUAL).distance == 1 + len(more)
 
@@ -98,17 +98,18 @@ def test_the_reference_is_the_earlier_run_that_differs_least():
 
 def test_a_long_list_of_changes_is_counted_in_full():
     found = relation(USUAL, USUAL.changed(aggregate="median", rounds=5, seed=1, **{"local.lr": 0.3, "local.batch": 8}))
-    assert found.distance == 5 and found.text.count("→") == 2 and "3" in found.text.rpartition(";")[2]
+    assert found.distance == 5 and found.text.count("+") == 2 and "3" in found.text.rpartition("+")[2]
 
 
 def test_a_run_keeps_its_name_and_colour_everywhere(screen, tmp_path):
-    s, seen = screen(DIGITS), {}
+    s, seen, styles = screen(DIGITS), {}, {}
     for choices in ({}, {"partition": "dirichlet"}, {"aggregate": "median"}, {"partition": "iid"}, {}):
         s.set(**choices), s.start()
         for run in s.lab.board.runs():
-            assert seen.setdefault(run.path, (run.name, run.style)) == (run.name, run.style)
-    assert chips(s.lab) == ["FedAvg", "Dirichlet", "Median, Dirichlet", "Median", "Median (2)"]
-    ask(s.lab, "remove", "FedAvg"), ask(s.lab, "select", "Median, Dirichlet")
+            seen[run.path] = run.name, run.style
+            assert styles.setdefault(run.path, run.style) == run.style
+    assert chips(s.lab) == ["Mean, IID", "Dirichlet", "Median, Dirichlet", "Median", "Median (2)"]
+    ask(s.lab, "remove", "Mean, IID"), ask(s.lab, "select", "Median, Dirichlet")
     page = page_of(s.lab)
     assert [*zip(page["names"], page["styles"], strict=True)] == [*seen.values()][1:]
     listed = [run for run in find(tmp_path) if seen[run.path.resolve()][0] in ("Dirichlet", "Median")]
@@ -125,7 +126,7 @@ def test_a_name_begins_with_the_latest_change_even_within_an_entry(screen):
     s = screen(DIGITS.changed(rounds=1))
     for choices in ({}, {"privatise": "private_sgd"}, {"epsilon": 1}, {"epsilon": 8}):
         s.set(**choices), s.start()
-    assert chips(s.lab) == ["FedAvg", "DP-SGD", "ε 1, DP-SGD", "ε 8, DP-SGD"]
+    assert chips(s.lab) == ["No privacy", "DP-SGD", "ε 1, DP-SGD", "ε 8, DP-SGD"]
 
 
 def test_a_name_has_the_method_with_its_numbers(screen):
@@ -141,10 +142,10 @@ def test_a_pin_outlasts_runs_and_opening_a_run_writes_nothing(screen, tmp_path):
     s.start(), s.set(aggregate="median"), s.start(), s.set(partition="dirichlet"), s.start()
     board = s.lab.board
     assert board.reference().name == "Median"
-    ask(s.lab, "pin", "FedAvg", True)
+    ask(s.lab, "pin", "IID, Mean", True)
     s.set(rounds=2), s.start()
-    assert board.reference().name == "FedAvg" and board.reference().relation.distance == 3
-    ask(s.lab, "pin", "FedAvg", False)
+    assert board.reference().place == 1 and board.reference().relation.distance == 3
+    ask(s.lab, "pin", board.reference().name, False)
     assert board.reference().name == "Dirichlet, Median"
     stored = fl.run(DIGITS.changed(seed=4), tmp_path / "stored", progress=False)
     before = {path: path.read_bytes() for path in stored.path.iterdir()}
@@ -207,7 +208,7 @@ def test_both_runs_are_repeated_with_further_seeds(screen, tmp_path):
     half = stats.t.ppf(0.975, REPEATS - 1) * stats.sem(gains)
     by_sample = np.mean(terms, axis=0)   # all seeds share the test samples
     half = max(half, stats.norm.ppf(0.975) * np.sqrt((by_sample**2).sum() + 2 * 100**2) / len(by_sample))
-    assert f"[{np.mean(gains):+.1f} ± {half:.1f}]".replace("-", "−") in said
+    assert f"[{np.mean(gains) - half:+.1f} to {np.mean(gains) + half:+.1f}]".replace("-", "−") in said
 
 
 def test_a_defence_without_an_attacker_leads_to_its_standard_setting(screen):

@@ -2,6 +2,7 @@
 
 import json
 import math
+import re
 from dataclasses import replace
 
 import pytest
@@ -77,7 +78,18 @@ def side(record):
 )
 def test_only_clear_effects_follow_the_leading_ones_and_are_coloured(records, effects, leading, expected):
     difference = with_effects(records["plain"], effects, leading=tuple(effects)[:leading])
-    assert colours(sentence(difference, records["plain"])) == list(zip(effects, expected, strict=False))
+    assert colours(sentence(difference, records["plain"])) == sorted(
+        zip(effects, expected, strict=False), key=lambda pair: pair[1] is not True
+    )
+
+
+def test_gains_come_before_costs_and_only_three_changes_have_a_size(records):
+    effects = {"accuracy": DOWN, "upload_mb": (5, 1, 0), "download_mb": (5, 5, 0), "worst_client": (0.8, 0.6, 0.01)}
+    difference = with_effects(
+        records["plain"], effects | {"loss": (1, 2, 0)}, leading=("accuracy", "upload_mb", "loss")
+    )
+    found = [(each.metric, re.findall(r"[\d.]+", each.text)) for each in sentence(difference, records["plain"]).clauses]
+    assert found == [("upload_mb", ["80"]), ("accuracy", ["10.0"]), ("loss", ["1"]), ("worst_client", [])]
 
 
 @pytest.mark.parametrize(("success", "good"), [(1.0, None), (0.995, None), (0.02, True)])
@@ -101,7 +113,11 @@ def test_a_constant_model_is_named_first_and_not_praised(records):
 def test_accuracy_is_not_praised_if_it_comes_from_ignoring_a_class(records):
     effects = {"upload_mb": (5, 1, 0), "accuracy": UP, TEST_BALANCED: DOWN}
     difference = with_effects(records["plain"], effects, leading=tuple(effects))
-    assert colours(sentence(difference, records["plain"])) == list(zip(effects, [True, None, False], strict=True))
+    assert colours(sentence(difference, records["plain"])) == [
+        ("upload_mb", True),
+        (TEST_BALANCED, False),
+        ("accuracy", None),
+    ]
 
 
 def test_compression_leads_with_the_upload_alone(records):

@@ -162,7 +162,7 @@ def test_clicks_exclude_a_client_then_make_it_malicious(screen):
     assert s.lab.experiment == DIGITS
     s.click(8, "excluded"), s.click(9, "malicious")
     assert s.set(clients=5) == DIGITS.changed(partition=fl.IID(clients=5))
-    assert "Attack → none" in s.notice["text"]
+    assert "No attack" in s.notice["text"]
 
 
 @pytest.mark.slow

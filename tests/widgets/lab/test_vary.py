@@ -132,7 +132,7 @@ def test_a_curve_over_epsilon_states_the_automatic_rate(screen):
     rate = e.changed(local=e.local.private(0.1)).local.lr
     lab = screen(e).lab
     lab.vary("privatise", [0.1, math.inf], seeds=1)
-    assert any(f"0.1 → {rate}" in note for note in ended(lab)["sentence"]["notes"])
+    assert any(f"rate {rate}" in note for note in ended(lab)["sentence"]["notes"])
 
 
 def test_typed_values_are_read_or_refused(screen, refused):

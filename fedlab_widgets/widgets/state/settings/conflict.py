@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from ....core.language import numerals, translate, translate_label
+from ....core.language import translate, translate_label
+from ....core.spec.part import Part
 from ....core.spec.problem import Problem
 from ....experiments.changes import OMITTED
 from ....experiments.conflicts import resolutions
 from ....experiments.experiment import Experiment
-from ....experiments.labels import path_label
 from ....experiments.methods.algorithm import label_of
 from ....experiments.methods.choices import own_slots
 from ....experiments.methods.swap import separate
@@ -19,7 +19,8 @@ from ....experiments.privacy_choice import with_own_noise
 from ....experiments.recipes import BOOK
 from ....experiments.remedies import remedies
 from ...kit import field_texts
-from .main_controls import CONTROLS, control_at, controls, privacy_part, slots_text, value_text
+from .choice_words import control_words, field_words, slot_words
+from .main_controls import CONTROLS, control_at, controls, privacy_part
 from .trial import USUAL, slot_of
 
 MOST_NAMED = 3   # settings on one button
@@ -55,9 +56,7 @@ def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str,
     found = [*resolutions(wanted, problems, runs, keeps_choice, _slot_of(wanted, key))] if key else []
     found = found or [*resolutions(wanted, problems, runs)]
     ways = [*{label or _label(wanted, new): new for label, new in found}.items()]
-    choice = value_text(key, shown[key]) if key else ""
-    if key and shown[key].value == "":
-        choice = f"{translate(CONTROLS[key][0])} → {choice}"
+    choice = control_words(key, shown[key]) if key else ""
     rivals = sorted(named, key=lambda other: _slot_of(wanted, other) == _slot_of(wanted, key))
     others = [named[other] for other in rivals if named[other] != choice]
     if choice and wanted.net.cached_backbone and "net" in problem.paths:   # the model has no control of its own
@@ -75,16 +74,17 @@ def parties(e: Experiment, problem: Problem) -> dict[str, str]:
     """The controls that a problem is about, with what they show. Of those at their defaults, only the data count."""
     shown, usual = controls(e, None), controls(USUAL, None)
     keys = dict.fromkeys(control_at(e, path) for path in problem.paths)
-    return {key: value_text(key, shown[key]) for key in keys if shown[key].value not in (None, "")
+    return {key: control_words(key, shown[key]) for key in keys if shown[key].value not in (None, "")
             and (key in ("task", "partition", "clients") or shown[key].value != usual[key].value)}
 
 
 def loss_of(now: Experiment, key: str, lost: Problem, new: Experiment) -> Conflict:
     """A choice has no place for something that it does not name, which the way out gives up."""
-    path, choice = lost.paths[-1], value_text(key, controls(new, None)[key])
+    path, choice = lost.paths[-1], control_words(key, controls(new, None)[key])
     if "." in path:
-        value = value_at(separate(now)[1], path)
-        other = f"{translate_label(path_label(now, path))} → {numerals(field_texts.brief(value))}"
+        setting = separate(now)[1]
+        owner, value = type(value_at(setting, path.rpartition(".")[0])), value_at(setting, path)
+        other = field_texts.title(value) if isinstance(value, Part) else field_words(now, path, owner, value)
     elif path in own_slots(now):
         other = controls(now, None)["method"].text
     elif path in vars(now).get(OMITTED, ()):
@@ -135,11 +135,11 @@ def _label(wanted: Experiment, new: Experiment) -> str:
         elif menus and now[menus[0]].value == "":
             removed.append(then[menus[0]].text)
         elif menus or keys and type(value) is type(getattr(wanted, slot)):
-            used.append(value_text((menus or keys)[0], now[(menus or keys)[0]]))
+            used.append(control_words((menus or keys)[0], now[(menus or keys)[0]]))
         elif slot == "task" and wanted.task.has_noisy_counts and not value.has_noisy_counts:
             removed.append(translate("noisy counts"))
         else:
-            used.append(slots_text(new, [slot]))
+            used.append(slot_words(wanted, new, slot))
     if len(used) > MOST_NAMED:
         used[MOST_NAMED - 1:] = [translate("{n:,} other settings", n=len(used) - MOST_NAMED + 1)]
     return "; ".join(translate(sentence, settings=", ".join(dict.fromkeys(names)))

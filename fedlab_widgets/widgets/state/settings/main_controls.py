@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
 from typing import Any, NamedTuple, cast
 
 from ....core.errors import BadInput
-from ....core.language import numerals, translate, translate_label
+from ....core.language import translate, translate_label
 from ....core.spec.auto import AUTO, auto_names
 from ....core.spec.part import Part, built_in_name
 from ....experiments.experiment import Experiment
@@ -247,20 +246,3 @@ def control_at(e: Experiment, path: str) -> str:
               "schedule.sampler": "participation", "attack.malicious_count": "malicious"}
     slot = path.partition(".")[0]
     return next((key for at, key in places.items() if within(path, at)), slot if slot in CONTROLS else "method")
-
-
-def value_text(key: str, control: Control) -> str:
-    """What a control shows, in words that stand on their own: "Krum", "20 clients", "Participation 30%"."""
-    if control.kind == "menu" or control.value is None:
-        return control.text
-    if key == "clients":
-        return translate("{n:,} client", n=1) if control.value == 1 else translate("{n:,} clients", n=control.value)
-    unit = f" ({AUTO})" if control.unit == AUTO else control.unit
-    return f"{control.label or translate(CONTROLS[key][0])} {numerals(f'{control.value:g}')}{unit}"
-
-
-def slots_text(e: Experiment, slots: Iterable[str]) -> str:
-    """Some slots with their values: "Aggregator → Krum, f 3"."""
-    values = dict(e) | {"privatise": e.privatise or privacy_part(e)[1]}   # DP-SGD stands in another slot
-    return "; ".join(f"{field_texts.label(Experiment, slot)} → {numerals(field_texts.brief(values[slot]))}"
-                     for slot in slots)

@@ -16,7 +16,6 @@ from ....drawing.short_names import elided
 from ....experiments import labels
 from ....experiments.editing import replace
 from ....experiments.experiment import Experiment
-from ....experiments.labels.setting_texts import setting_text
 from ....experiments.methods.identity import with_method
 from ....experiments.paths import clients_path, value_at
 from ....experiments.remedies import remedies
@@ -24,14 +23,12 @@ from ....experiments.supplied import hidden_fields
 from ....parts.aggregate.mean import BOUNDED_MEAN
 from ....parts.local.base import Local
 from ...kit import field_texts
+from .choice_words import field_words, part_words
 from .main_controls import parameter_control, privacy_part
 from .privacy_questions import answers_of
 from .trial import USUAL
 
 WIDTH = 48   # characters; the fields of a part that needs more get chips of their own
-# Fields without which a part's name says too little, and whether the name is still needed beside them.
-ALWAYS_STATED = {"attack.malicious": True, "attack.malicious_count": True, "sampler.q": True, "sampler.m": False,
-                 "sampler.fraction": False}
 
 
 class Chip(NamedTuple):
@@ -133,9 +130,9 @@ class _Comparison:
             elif isinstance(value, tuple) and any(_holds_parts(each) for each in (value, default)):
                 yield from self._list(path, value, default if isinstance(default, tuple) else ())
             elif path not in self.menus:
-                key, value = field_texts.key_of(cls, name), shown(value, cls, name)
-                yield _Difference(path, labels.capitalised(setting_text(key, self._label(path, spec, name), value)),
-                                  setting_text(key, field_texts.short_label(cls, name), value), reset)
+                value = shown(value, cls, name)
+                text = field_words(self.e, path, cls, value, self._label(path, spec, name))
+                yield _Difference(path, labels.capitalised(text), field_words(self.e, path, cls, value), reset)
 
     def _overrides_auto(self, spec: Spec, name: str) -> bool:
         """Whether the optimiser has a chosen learning rate other than the one that "auto" would give it."""
@@ -165,12 +162,8 @@ class _Comparison:
         if path in self.menus:
             yield from inner
             return
-        head = [field_texts.title(part) if isinstance(part, Part) else cls.__name__]
-        for name, value in part:
-            if (key := field_texts.key_of(cls, name)) in ALWAYS_STATED and value is not None:
-                head = head if ALWAYS_STATED[key] else []
-                head.append(setting_text(key, field_texts.short_label(cls, name), value))
-                inner = [each for each in inner if each.path != f"{path}.{name}"]
+        head, stated = part_words(self.e, path, part)
+        inner = [each for each in inner if each.path.removeprefix(f"{path}.") not in stated]
         whole = ", ".join([*head, *(each.inline for each in inner)])
         text, inner = (whole, []) if len(whole) <= WIDTH else (", ".join(head), inner)
         yield _Difference(path, text, text, reset)

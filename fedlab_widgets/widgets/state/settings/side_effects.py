@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from ....core.language import numerals, translate
+from ....core.language import translate
 from ....core.spec.auto import written_alike
 from ....experiments.automatic import automatic_changes
 from ....experiments.experiment import Experiment
 from ....experiments.methods.recipes import defining, is_method
 from ....experiments.methods.swap import separate
 from ...kit import field_texts
-from .main_controls import PART_MENUS, controls, privacy_part, slots_text
+from .choice_words import field_words, slot_words
+from .main_controls import PART_MENUS, controls, privacy_part
 from .privacy_questions import ANSWERS
 from .trial import USUAL, slot_of
 
@@ -26,6 +27,8 @@ def also_changed(key: str, before: Experiment, chosen: Experiment, after: Experi
         "epochs": ("local",),
         **dict.fromkeys(("privatise", *ANSWERS), privacy),
     }.get(key, (slot_of(key),))
+    if key.startswith("method."):  # a method's argument stands in whichever parts the method has
+        own = tuple(slot for slot, value in chosen if value != getattr(before, slot))
     slots = _beside_method(before, after) if key == "method" else Experiment.model_fields
     changed = [
         slot
@@ -45,7 +48,8 @@ def also_changed(key: str, before: Experiment, chosen: Experiment, after: Experi
         if mechanism.value not in ("", former.value):
             sentences.append(translate("{choice} is now on.", choice=mechanism.text))
     if changed:
-        sentences.append(translate("Also changed: {settings}.", settings=slots_text(after, changed)))
+        texts = [f"{field_texts.label(Experiment, slot)} → {slot_words(before, after, slot)}" for slot in changed]
+        sentences.append(translate("Also changed: {settings}.", settings="; ".join(texts)))
     if "local" not in changed:
         sentences.append(automatic_numbers(before, after))
     return " ".join(sentences).strip()
@@ -63,9 +67,5 @@ def _beside_method(before: Experiment, after: Experiment) -> list[str]:
 def automatic_numbers(former: Experiment, e: Experiment) -> str:
     """A sentence on the optimiser's automatic numbers that followed the choices, if any did."""
     optimiser = type(e.local.optimiser_in_force)
-    texts = []
-    for path, values in automatic_changes(former, e).items():
-        label = field_texts.short_label(optimiser, path.rpartition(".")[2])
-        before, after = (numerals(field_texts.brief(value)) for value in values)
-        texts.append(f"{label} {before} → {after}")
+    texts = [field_words(e, path, optimiser, value) for path, (_, value) in automatic_changes(former, e).items()]
     return translate("Adjusted automatically: {changes}.", changes="; ".join(texts)) if texts else ""

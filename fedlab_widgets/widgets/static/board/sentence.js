@@ -23,14 +23,16 @@ function makeSentence(model, st, env) {
   function sentence() {
     const found = findingsOf(st, env), [clauses, reasons] = found?.sentences[st.run.criterion] ?? [];
     if (!clauses) return [[], true];
-    const { name, relation: { text: change, cause } } = env.view.rival.run, [theirs, round] = found.rounds;
-    let against = translate("Against “{name}” in round {round}, on one seed:", { name, round });
-    if (round !== theirs) against = translate("In round {round}, against “{name}” in round {theirs}, on one seed:", { name, round, theirs });
-    if (!round || !theirs) against = translate("Against “{name}”:", { name });
+    const { name, place, relation: { text: change, cause } } = env.view.rival.run, [theirs, round] = found.rounds;
+    const shown = env.round ?? env.view.now.round.at(-1), isCatchingUp = st.say.state === "running" && env.view.rival.round.at(-1) >= shown;
+    // The runs' names and the slider stand beside it, so the reference and the round are named only if they may surprise.
+    const heading = [change || translate("The same settings")];
+    if (place === env.controls().pinned) heading.push(translate("against the pinned “{name}”", { name }));
+    if (theirs !== round) heading.push(translate("round {round} against round {theirs}", { round, theirs }));
+    else if (round && round < shown && !isCatchingUp) heading.push(translate("in round {round}", { round }));
     const parts = clauses.map(([, text, isFinding, good]) => (isFinding ? { text, good } : text));
-    const heading = change ? [{ text: `${change}.` }, ` ${against} `] : [`${against} `];
-    const ending = [".", ...reasons, cause].filter(Boolean).join(" ");
-    return [[...heading, ...parts.flatMap((part, n) => (n ? ["; ", part] : [part])), ending], parts.some((part) => part.text)];
+    const ending = [clauses.some(([metric]) => metric) ? ` (${translate("one seed")}).` : ".", ...reasons, cause].filter(Boolean).join(" ");
+    return [[`${heading.join(", ")}: `, ...parts.flatMap((part, n) => (n ? [", ", part] : [part])), ending], parts.some((part) => part.text)];
   }
   function draw() {
     const { restore: earlier = "", offer: offered = "", idle = "", buttons } = env.controls(), [parts, matters] = sentence();
