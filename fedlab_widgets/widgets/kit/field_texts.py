@@ -37,7 +37,7 @@ TERMS = {"task": "dataset", "partition": "non-IID", "partition.clients": "client
 # What stands for a field in the one-line summary of a section, where its label is too long for that.
 SHORT = {"task.sensitive": "", "task.withhold": "hidden", "partition.alpha": "α", "partition.skew": "skew",
          "partition.lam": "λ", "privatise.epsilon": "ε", "aggregate.f": "f", "aggregate.weights": "weights",
-         "attack.scale": "scale"}
+         "attack.scale": "scale", "local.epsilon": "ε"}
 
 # What stands there for a field with its value, where these are words of code.
 PLAIN = {"weights uniform": "uniform weights", "denominator expected": "divided by the expected cohort"}

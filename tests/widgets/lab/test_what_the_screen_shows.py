@@ -74,16 +74,16 @@ def three(screen):
 
 
 def test_a_chip_shows_its_run_with_its_settings_and_keeps_its_place(three):
-    assert chips(three) == ["FedAvg", "Median", "Krum"]
-    run = ask(three, "select", "FedAvg")
-    assert three.experiment == run.experiment == ATTACKED and chips(three) == ["FedAvg", "Median", "Krum"]
+    assert chips(three) == ["Mean", "Median", "Krum"]
+    run = ask(three, "select", "Mean")
+    assert three.experiment == run.experiment == ATTACKED and chips(three) == ["Mean", "Median", "Krum"]
     assert [row["loss"] for row in three.board.table()] == run.history.loss.tolist()
     assert len({each.style for each in three.board.runs()}) == 3
 
 
 def test_the_page_holds_the_runs_with_their_names_and_reference(three):
-    ask(three, "pin", "FedAvg", True)
-    ask(three, "rename", "FedAvg", "<b>mine</b>")
+    ask(three, "pin", "Mean", True)
+    ask(three, "rename", "Mean", "<b>mine</b>")
     page = page_of(three)
     assert (page["names"], page["selected"], page["runs"][2]["against"]) == (["<b>mine</b>", "Median", "Krum"], 2, 0)
     assert fl.open_run(three.board.reference().path).about.title == "<b>mine</b>"
@@ -102,22 +102,22 @@ def test_what_a_name_leaves_out_is_stated_for_every_other_run(screen):
 
 def test_removed_runs_keep_their_folders(three, tmp_path):
     ask(three, "remove", "Median")
-    assert ask(three, "remove", "Krum").experiment == ATTACKED and chips(three) == ["FedAvg"]
-    assert ask(three, "remove", "FedAvg") is None and chips(three) == []
+    assert ask(three, "remove", "Krum").experiment == ATTACKED and chips(three) == ["Mean"]
+    assert ask(three, "remove", "Mean") is None and chips(three) == []
     assert len(fl.list_runs(tmp_path)) == 3
 
 
 def test_a_run_whose_folder_is_gone_is_reported_and_left_out_of_the_page(three):
     shutil.rmtree(three.board.runs()[1].path)
     assert ask(three, "select", "Median").experiment.aggregate.name == "krum" and three._problem.value
-    assert page_of(three)["names"] == ["FedAvg", "Krum"]
+    assert page_of(three)["names"] == ["Mean", "Krum"]
 
 
 def test_edits_can_be_restored_after_a_chip_has_replaced_them(screen):
     s = screen(DIGITS)
     s.start(), s.set(aggregate="median"), s.start()
     edited = s.set(clients=9)
-    ask(s.lab, "select", "FedAvg")
+    ask(s.lab, "select", "Mean")
     assert s.lab.experiment == DIGITS and s.press("Undo") == edited
 
 
@@ -125,7 +125,7 @@ def test_a_chip_restores_the_users_own_model(screen):
     s = screen(DIGITS.changed(net=torch.nn.Sequential(torch.nn.Flatten(), torch.nn.Linear(64, 10))))
     first = s.start()
     s.set(aggregate="median"), s.start()
-    ask(s.lab, "select", "FedAvg")
+    ask(s.lab, "select", "Mean")
     assert s.start().history.loss.tolist() == first.history.loss.tolist()
 
 

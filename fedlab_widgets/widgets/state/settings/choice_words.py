@@ -65,6 +65,9 @@ def slot_words(former: Experiment, e: Experiment, slot: str) -> str:
         owner = type(value_at(e, holder)) if holder else Experiment
         if field not in hidden_fields(owner):
             texts.append(_setting(e, Change(path, None, shown(value, owner, field), owner)).text)
+        for kept in KEPT.get(path, ()):  # a new part usually takes them over
+            if (number := dict(value).get(kept)) not in (None, dict(getattr(former, slot)).get(kept)):
+                texts.append(field_words(e, f"{path}.{kept}", type(value), number))
     return ", ".join(texts) or field_texts.brief(getattr(e, slot))
 
 
