@@ -150,6 +150,7 @@ def _who(clients, metric, pick) -> str:
     """The worst (min) or best (max) clients, and how few rows that may rest on: " (client 7, 2 rows)"."""
     if metric.name not in clients or not clients[metric.name].notna().any():
         return ""
+    clients = clients if clients.liar.all() else clients[~clients.liar]
     scores = metric.sign * clients[metric.name]
     found = clients[scores == pick(scores.dropna())]
     few, many = found.held_out.min(), found.held_out.max()

@@ -119,8 +119,10 @@ class Evaluated(Event):
     # The test samples of each class, and how many of them were predicted correctly.
     test_by_class: list[list[int]] | None = field(default=None, repr=False, compare=False)
     secret_seed: int | None = field(default=None, repr=False)   # of the noise that a private evaluation adds to counts
+    malicious: list[int] | None = None   # the places in `Started.clients` of those whom the client metrics leave out
     measured: ClassVar = ("client_tests", "test_by_class")
-    optional: ClassVar = ("gap_source", "group_counts", "group_sizes", "client_tests", "test_by_class", "secret_seed")
+    optional: ClassVar = ("gap_source", "group_counts", "group_sizes", "client_tests", "test_by_class", "secret_seed",
+                          "malicious")
 
 
 @dataclass(frozen=True)

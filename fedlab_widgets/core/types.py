@@ -335,6 +335,7 @@ class Tables:
     group_counts: Tensor | None = None       # of those samples [groups, labels, predictions]; None for `counts.sum(0)`
     group_sizes: list[int] | None = None     # their number in each group, if there is `by_group`
     client_tests: dict[str, list] | None = None   # as in `Evaluated`, if the clients have reported them
+    malicious: Tensor | None = field(default=None, kw_only=True)   # [K], whom summaries over clients leave out
 
 
 Stop = Callable[[], bool]

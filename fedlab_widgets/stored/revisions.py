@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import Enum, unique
+
+from ..core.events import Evaluated, Event, Started
 
 
 @unique
@@ -42,3 +45,14 @@ class Change(Enum):
         (False, True)
         """
         return revision >= self.revision
+
+
+def counted_attackers(events: Iterable[Event]) -> bool:
+    """Whether a run's mean, worst and best client include malicious clients beside honest ones."""
+    is_mixed = False
+    for event in events:
+        if isinstance(event, Started):
+            is_mixed = len({bool(client.get("liar")) for client in event.clients}) > 1
+        elif is_mixed and isinstance(event, Evaluated) and "mean_client" in event.metrics and not event.malicious:
+            return True
+    return False

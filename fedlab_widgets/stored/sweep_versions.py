@@ -15,7 +15,7 @@ from ..core.version import revision_of
 from ..experiments.experiment import Experiment
 from ..runs.run import Run
 from ..runs.store.run_folder import SPEC
-from .revisions import Change
+from .revisions import Change, counted_attackers
 
 FORMER_CLIP = 1.0
 UNCHANGED = ("accuracy", "balanced_accuracy", *FROM_LOSS, *FROM_SUMS)   # on the test set
@@ -49,7 +49,7 @@ def _earlier_scoring(run: Run) -> tuple[str, ...] | None:
     if start is None:
         return ()
     if Change.POOLED_TRAINING_ONLY.applies_to(revision_of(start.settings)):
-        return None
+        return ("client metrics, which count attackers",) if counted_attackers(run.events) else None
     with suppress(BadInput):   # a class of the user's is not defined
         e = run.experiment
         if e.partition.pools:

@@ -17,7 +17,7 @@ from ..core.spec.keywords import refuse_unknown
 from ..engine.execution.executors import Executor
 from ..experiments.experiment import Experiment
 from ..parts.privatise.clipping import NO_NOISE
-from ..runs.report.predictions import group_counts, last_of_groups
+from ..runs.report.predictions import group_counts, last_of_groups, reported_honest_counts
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.run import Run
 from . import tradeoff_report
@@ -78,7 +78,7 @@ def privacy_tradeoff(experiment: Experiment, epsilons: Iterable[float] | None = 
 def _counts(run: Run, of_clients: bool) -> np.ndarray | None:
     """The reported model's counts by client, or else those behind its gaps, as if of one client."""
     if of_clients:
-        return run.counts(run.selected_round)
+        return reported_honest_counts(run._as_reported())
     event = last_of_groups(run._as_reported().events)
     counts = group_counts(event) if event else None
     return None if counts is None else counts[None]

@@ -25,7 +25,7 @@ from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
 from ..runs.preparation import ready, reopened
 from ..runs.report.headline_metric import PERSONAL
-from ..runs.report.primary_metric import client_history
+from ..runs.report.primary_metric import client_history, honest_values
 from ..runs.run import Run
 from ..runs.store.run_folder import RunFolder
 from .failures import failure_warnings
@@ -203,12 +203,14 @@ class Search:
         folder = RunFolder.open(path)
         plan, state, _ = reopened(folder, folder.events(), trials.executor, trials.device, here=True,
                                   experiment=cell.changed(seed=row["seed"]))
-        by_round = [*client_history(folder.events()).values()] if is_averaged else []
+        by_round = [*client_history(folder.events(), honest_values).values()] if is_averaged else []
         if not by_round:   # only the final model counts
             with one_thread():
                 tables = measure(plan, state)
             values = tables.by_client or accuracies(tables.counts.numpy())
-            by_round = [dict(zip(plan.panel.tolist(), values, strict=True))]
+            honest = [math.nan if left_out else value
+                      for value, left_out in zip(values, plan.malicious_clients.tolist(), strict=True)]
+            by_round = [dict(zip(plan.panel.tolist(), honest, strict=True))]
         return fmean(spread([value for client, value in values.items() if client in plan.world.eligible])[0]
                      for values in by_round)
 

@@ -13,6 +13,7 @@ import numpy as np
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, Failed, RoundEnded, Started
 from fedlab_widgets.runs.privacy.privacy_guarantees import privacy_guarantees
+from fedlab_widgets.runs.report.predictions import honest_counts
 
 FILE = Path(__file__).resolve().parents[2] / "notebooks" / "docs" / "assets" / "methods" / "measurements.json"
 SEEDS = (1, 2, 3)
@@ -37,29 +38,24 @@ def measure(experiment: fl.Experiment, seed: int) -> Metrics:
                 case Started():
                     found["majority"] = event.majority
                     found["test_samples"] = event.test_rows
-                    attackers = [i for i, client in enumerate(event.clients) if client.get("liar")]
                 case RoundEnded():
                     found["upload"] += event.bytes_up
                     found["download"] += event.bytes_down
                     found |= {"time": event.time, "simulated": event.simulated}
                 case Evaluated():
-                    found |= from_counts(event, attackers) | event.metrics
+                    found |= client_majority(event) | event.metrics
                 case Failed():
                     raise RuntimeError(event.text)
     found["cpu_seconds"] = round(time.process_time() - began, 1)
     return {name: float(f"{value:.5g}") for name, value in found.items() if value is not None and math.isfinite(value)}
 
 
-def from_counts(event: Evaluated, attackers: list[int]) -> Metrics:
-    """Accuracies on validation samples: of the worst group, the attackers' models and each client's best constant."""
+def client_majority(event: Evaluated) -> Metrics:
+    """The trivial predictor for `mean_client`: each honest client's best constant, on its validation samples."""
     if not event.counts or not any(event.counts):
         return {}
-    counts = np.reshape(event.counts, event.shape)   # [client, group, label, prediction]
-    found = {"worst_group": min(group.trace() / group.sum() for group in counts.sum(0) if group.any()),
-             "client_majority": np.mean([own.max() / own.sum() for own in counts.sum((1, 3)) if own.any()])}
-    if (theirs := counts[attackers].sum((0, 1))).any():
-        found["attacker_accuracy"] = theirs.trace() / theirs.sum()
-    return found
+    by_label = honest_counts(event).sum((1, 3))
+    return {"client_majority": np.mean([own.max() / own.sum() for own in by_label if own.any()])}
 
 
 def load(file: Path = FILE) -> Store:

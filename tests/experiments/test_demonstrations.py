@@ -6,22 +6,28 @@ from pathlib import Path
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.events import Evaluated
 from fedlab_widgets.core.spec.bibliography import works
 from fedlab_widgets.experiments.demonstrations.book import demonstration_of
 from fedlab_widgets.experiments.demonstrations.of_papers import OF_PAPERS
 from fedlab_widgets.experiments.demonstrations.papers import papers
+from fedlab_widgets.experiments.demonstrations.record import fingerprint
 from fedlab_widgets.experiments.demonstrations.results import result_of
 from fedlab_widgets.experiments.demonstrations.rivals import UNTUNED
 from fedlab_widgets.experiments.paths import value_at
 from fedlab_widgets.experiments.recipes import BOOK, book
 from fedlab_widgets.experiments.scenarios import experiments_of
 from fedlab_widgets.experiments.wishes.search import search
+from fedlab_widgets.runs.report.headline_metric import headline_of
+from fedlab_widgets.runs.report.run_metrics import DISPARITIES, claimed_headline, column_of
+from fedlab_widgets.widgets.state.demonstrating import _leading_metric
 from tests.entries import demonstrations, featured
 
-from ..api.measurements import measure
+from ..api.measurements import load, measure
 
 GALLERY = Path(__file__).parents[2] / "notebooks" / "gallery"
 TUNED = [each for each in OF_PAPERS if each.grids]
+ADDED = ("upload", "download", "majority", "client_majority", "test_samples", "cpu_seconds")  # by `measure` alone
 NOISE = 0.005  # by which another processor may change a validation accuracy
 
 
@@ -66,6 +72,18 @@ def test_every_recipe_has_a_stored_result_and_other_settings_have_none(monkeypat
 def test_a_scenario_is_a_demonstration_of_its_two_runs():
     for entry in featured():
         assert demonstration_of(entry).runs == [*experiments_of(entry)], entry.name
+
+
+@pytest.mark.slow
+def test_the_lab_leads_with_the_metric_of_each_claim():
+    """Stored measurements hold what the runs recorded, and their costs."""
+    store = load()
+    for each in demonstrations():
+        claim, recorded = _leading_metric(each), store[fingerprint(each.experiment)]["1"]
+        usual = headline_of(each.experiment)
+        lead = claimed_headline(claim, usual, [Evaluated(1, {"accuracy": 0.5} | recorded)])
+        assert claim in (*recorded, column_of(usual)) and claim not in ADDED, each.name
+        assert claim in (column_of(lead), *DISPARITIES) or (claim, each.axis) == ("simulated", "seconds"), each.name
 
 
 def test_a_part_without_a_scenario_borrows_a_demonstration_in_which_it_differs():

@@ -41,7 +41,7 @@ def tables(plan: Plan, state: RunState, replies: Mapping[int, Tensors], figures:
     found: dict[str, Any] = {}
     if not needs_only_accuracy(world):
         shared = _scored(plan, under(GLOBAL, total)) if under(GLOBAL, total) else []
-        found = score_fields(world, own, test, shared, test if on_test_set or not held_out.any() else own)
+        found = score_fields(plan, own, test, shared, test if on_test_set or not held_out.any() else own)
         if shared and data.kind == "classification":
             total |= {"shared": correct(shared[0].counts), "shared_test": correct(shared[1].counts)}
     if "shared" in total:
@@ -50,7 +50,7 @@ def tables(plan: Plan, state: RunState, replies: Mapping[int, Tensors], figures:
                   world.seed, state.round, reading_of(state.round, plan.experiment.evaluate.every), **found,
                   gap_source=source.value, group_counts=test.counts[0] if on_test_set else None,
                   own=plan.figures(state) | {"sites_evaluated": len(replies), "samples_tested": tested} | figures,
-                  client_tests=by_site)
+                  client_tests=by_site, malicious=plan.malicious_clients)
 
 
 def _client_tests(plan: Plan, total: Tensors, replies: Mapping[int, Tensors]) -> dict[str, list[Any]]:

@@ -14,6 +14,8 @@ from ..experiment import Experiment
 from ..methods.identity import baseline_name
 from ..recipes.book import BUILT_IN
 
+AXES = {"time": "time", "simulated": "seconds"}  # the lab's horizontal axis for each metric that is a duration
+
 
 @dataclass(frozen=True, eq=False)
 class Demonstration:
@@ -66,7 +68,7 @@ class Demonstration:
     @property
     def axis(self) -> str:
         """What the lab plots the runs over. Runs that report their simulated time differ in the length of a round."""
-        return "time" if "time" in self.metric_names else "rounds"
+        return next((AXES[name] for name in self.metric_names if name in AXES), "rounds")
 
     @property
     def strongest(self) -> tuple[str, Experiment]:

@@ -3,6 +3,8 @@ import math
 import torch
 
 from ...core.spec.part import part
+from ...core.types import Tables
+from ...disparity.group_gaps import compared_values
 from .base import Evaluate
 
 ACROSS_CLIENTS = ("mean_client", "worst_client", "best_client")
@@ -14,7 +16,9 @@ class Accuracy(Evaluate):
     """Accuracy and loss on the test set and on each client's validation samples.
 
     Records `accuracy` (0 to 1) and `loss` (nats per sample) on the test set. `mean_client` (unweighted), `worst_client`
-    and `best_client` cover the evaluation clients that have validation samples.
+    and `best_client` cover the honest evaluation clients that have validation samples, and `attacker_accuracy` is the
+    mean of the malicious ones. If all are malicious, none is left out. With groups, `worst_group` is the lowest
+    accuracy of a group, on the samples of the gaps.
 
     Personalised methods are evaluated with each client's personalised model. With a `personalise` part, it also records
     the gain over the global model on each client's validation samples (`gain_mean`, `gain_worst`, `gain_best`), the
@@ -33,19 +37,31 @@ class Accuracy(Evaluate):
             return tables.scores
         right = tables.counts.diagonal(dim1=-2, dim2=-1).sum((-1, -2)).double()
         rows = tables.counts.sum((1, 2, 3))
-        each = (right / rows)[rows > 0]
+        malicious = torch.zeros(len(rows), dtype=torch.bool) if tables.malicious is None else tables.malicious
+        judged = (rows > 0) & ~malicious
+        each = (right / rows)[judged]
         n = int(tables.test_counts.sum())
         figures = [float(f(each)) if len(each) else math.nan for f in (torch.mean, torch.min, torch.max)]
         gains = {}
         if tables.shared is not None:
-            gained = ((right - tables.shared) / rows)[rows > 0]
+            gained = ((right - tables.shared) / rows)[judged]
             gains = {f"gain_{name}": float(f(gained)) if len(gained) else math.nan for name, f in (
                 ("mean", torch.mean), ("worst", torch.min), ("best", torch.max), ("share", _above))}
             gains["shared_accuracy"] = tables.shared_test
+        attackers = {"attacker_accuracy": float((right / rows)[malicious].nanmean())} if malicious.any() else {}
         return {"accuracy": float(tables.test_counts.diagonal(dim1=-2, dim2=-1).sum()) / n if n else math.nan,
                 "loss": tables.test_loss / n if n else math.nan,
                 **dict(zip(ACROSS_CLIENTS, figures, strict=True)),
-                **gains}
+                **gains, **attackers, **_worst_group(tables)}
+
+
+def _worst_group(tables: Tables) -> dict[str, float]:
+    if len(tables.groups) < 2:
+        return {}
+    table = tables.counts.sum(0) if tables.group_counts is None else tables.group_counts
+    sizes, correct = table.sum((1, 2)), table.diagonal(dim1=-2, dim2=-1).sum(-1).double()
+    accuracies, samples = (dict(zip(tables.groups, each.tolist(), strict=True)) for each in (correct / sizes, sizes))
+    return {"worst_group": min(compared_values(accuracies, samples).values(), default=math.nan)}
 
 
 def _above(gained):

@@ -14,6 +14,7 @@ from ...core.data.metrics import direction_of
 from ...core.events import Evaluated
 from ...core.language import translate
 from ...disparity.group_gaps import tiny_groups
+from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ...parts.fairness.base import PARTIAL
 from ..notices import Notices
 from ..report.predictions import gap_population, group_counts, group_sizes
@@ -168,6 +169,8 @@ class Contrast:
                     "Small groups that count in only one run's gap are left out of both; see their rates: {groups}.",
                     groups=", ".join(unshared),
                 )
+        if pairs[0].after.left_out and effects.keys() & ACROSS_CLIENTS:
+            yield translate("Client metrics leave out the clients that are malicious in either run.")
         yield from _count_notes(self._before, self._after)
         if self._after.has_rare_outcome:
             yield translate(

@@ -114,7 +114,7 @@ def _agreeing(found: Influence | None, recorded: float) -> Influence | None:
 
 
 def _across_clients(record: Record, name: str, recorded: float) -> Influence | None:
-    each = list(client_influences(record).values())
+    each = [its for client, its in client_influences(record).items() if client not in record.left_out]
     if not each:
         return None
     if name == "mean_client":

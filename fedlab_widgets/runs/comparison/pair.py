@@ -14,6 +14,7 @@ from ...disparity.gap_sources import GapSource
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ..report.run_metrics import GAPS, HELD_OUT_BALANCED, TEST_BALANCED, TOTALS, Metric, describe
 from ..report.wider_intervals import design_effect
+from .honest_clients import on_honest_clients
 from .influence import Influence, client_influences, influence, paired_error
 from .record import Curve, Record
 from .rule import RECENT, Effect, of_single_runs, of_totals, shows_variation, with_sign_test
@@ -59,6 +60,7 @@ class Pair:
             common = before.evaluations.keys() & after.evaluations.keys()
             last = max((number for number in common if round is None or number <= round), default=0)
             self.rounds = last, last
+        before, after = on_honest_clients(before, after, self.rounds)
         self.before, self.after, self.unshared_groups = on_same_groups(before, after, self.rounds)
         self._influences: dict[str, tuple[Influence, Influence] | None] = {}
 

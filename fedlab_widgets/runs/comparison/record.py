@@ -49,6 +49,7 @@ class Record:
         self.experiment = experiment
         self.stored_spec: dict[str, Any] = {}  # of a stored run; it can be read without the user's classes
         self.events = list(events)
+        self.left_out: frozenset[int] = frozenset()  # the clients that a comparison's summaries do not cover
         self.start = next(event for event in events if isinstance(event, Started))
         self.metric = PrimaryMetric.of([self.start])
         end = next(event for event in reversed(events) if isinstance(event, (Started, Stopped, Failed)))
@@ -188,6 +189,15 @@ class Record:
                 if math.isfinite(value):
                     found[client][round] = value
         return dict(found)
+
+    def attackers(self, round: int) -> frozenset[int]:
+        """The IDs of the evaluation clients that are malicious in a round. A branch may have changed them."""
+        start = next((each for each in reversed(self._starts) if each.round < round), self.start)
+        return frozenset(client["client"] for client in start.clients if client.get("liar"))
+
+    @cached_property
+    def _starts(self) -> list[Started]:
+        return [event for event in self.events if isinstance(event, Started)]
 
     @cached_property
     def costs(self) -> dict[str, Curve]:

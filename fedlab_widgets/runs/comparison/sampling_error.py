@@ -52,6 +52,8 @@ def _without_noise(record: Record, metric: Metric, round: int) -> float:
         return _group_error(record, name, round)
     if name in ACROSS_CLIENTS:
         return _client_error(record, name, round)
+    if name == f"attacker_{record.metric.name}":
+        return _error_of_mean([client_scores(record, round).get(client) for client in record.attackers(round)])
     if name in IN_BITS:  # scaled by this factor, they follow a noncentral chi-squared law
         validation_samples = sum(client["held_out"] for client in start.clients)
         factor = 2 * math.log(2) * max(validation_samples, 1)
@@ -121,13 +123,18 @@ def _class_sizes(record: Record) -> list[int]:
 
 
 def _client_error(record: Record, name: str, round: int) -> float:
-    scores = list(client_scores(record, round).values())
+    scores = [score for client, score in client_scores(record, round).items() if client not in record.left_out]
     if not scores:
         return math.nan
     if name == "mean_client":
-        return math.hypot(*(error for _, error in scores)) / len(scores)
+        return _error_of_mean(scores)
     extreme = record.value(name, round)
     return min(scores, key=lambda score: abs(score[0] - extreme))[1]
+
+
+def _error_of_mean(scores: Sequence[tuple[float, float] | None]) -> float:
+    errors = [score[1] for score in scores if score]
+    return math.hypot(*errors) / len(errors) if errors else math.nan
 
 
 def _gap_rates(record: Record, name: str, round: int) -> Sequence[Rate]:

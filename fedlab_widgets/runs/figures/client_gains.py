@@ -80,7 +80,7 @@ def gains(run, against=None) -> Figure:
     left, right = max(min(shown.shared.min(), shown.own.min()) - 0.05, -0.03), 1.03
     changes = [Label((right, c.Index), (f"{c.rows:+d}" if c.rows else "±0").replace("-", "−") + f" of {c.n:,}", "start",
                      (8, 0)) for c in shown.itertuples()]
-    chart = Chart(Axis((left, right), _words(table, len(shown)), percent=True),
+    chart = Chart(Axis((left, right), _words(run, table, len(shown)), percent=True),
                   Axis.rows(shortened(shown.client, TICK)), [*lines, rings, *ends, *changes],
                   height=19 * len(shown) + 40, right=16 + round(max(text_width(label.text) for label in changes)))
     return Figure("gains", plotly_figure(chart), table)
@@ -97,8 +97,10 @@ def _clients(run) -> pd.DataFrame:
     return table
 
 
-def _words(table: pd.DataFrame, shown: int) -> str:
+def _words(run, table: pd.DataFrame, shown: int) -> str:
     of = "" if shown == len(table) else f"; {shown} of {len(table):,} clients"
-    mean = f"{100 * table.gain.mean():+.1f}".replace("-", "−")
+    is_malicious = table.client.isin(run.clients.rename(client_names(run)).query("liar").index)
+    honest = table if is_malicious.all() else table[~is_malicious]
+    mean = f"{100 * honest.gain.mean():+.1f}".replace("-", "−")
     return (f"Accuracy on the client’s validation samples{of}\nright: change in correct predictions\n"
-            f"mean gain {mean} points, each client counting once")
+            f"mean gain {mean} points, each {'honest ' * (len(honest) < len(table))}client counting once")

@@ -18,7 +18,7 @@ from ...drawing.numbers import number
 from ...drawing.theme import ATOMS, LINES
 from ..privacy.privacy_guarantees import Guarantee
 from ..report.headline_metric import formatted, headline_of
-from ..report.primary_metric import PrimaryMetric, client_history
+from ..report.primary_metric import PrimaryMetric, client_history, honest_values
 from ..report.run_metrics import guarantee
 from ..store.lineage import marker, parent_events
 from ..store.stored_run import StoredRun
@@ -140,7 +140,8 @@ def _clients(run: StoredRun, rounds: _Rounds, metric: PrimaryMetric, columns: di
     columns["worst client"] = rounds["worst_client"]
     for i, line in each.items():
         columns[f"{names[i]} (client {i})" if names[i] in columns else names[i]] = line
-    lagging = min(last, key=lambda i: metric.sign * last[i])
+    honest = next(reversed(client_history(run.events, honest_values).values()), last)
+    lagging = min(last, key=lambda i: metric.sign * honest[i] if math.isfinite(honest[i]) else math.inf)
     samples = next(client["held_out"] for client in started(run).clients if client["client"] == lagging)
     return [*(Line(rounds.x, line, 1, name=names[i], colour="sky", opacity=0.7, legend=False)
               for i, line in each.items()), Line([], [], 1, name="clients", colour="sky", rank=2),

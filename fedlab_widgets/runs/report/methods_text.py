@@ -251,7 +251,8 @@ def _results(runs, start):
                f"{mean(end.plugged_in_loss for end in ends):.3f} (before tuning: "
                f"{_over(ends, 'zero_shot_accuracy', metric)} and {mean(end.zero_shot_loss for end in ends):.3f}).")
     if _known(last, "worst_client") and clients > 1 and not run.experiment.task.has_noisy_counts:
-        yield (f"The mean over clients was {_over(ends, 'mean_client', metric)}; the worst client reached "
+        yield (f"The mean over {'honest ' * _known(last, f'attacker_{metric.name}')}clients was "
+               f"{_over(ends, 'mean_client', metric)}; the worst client reached "
                f"{_over(ends, 'worst_client', metric)} and the best {_over(ends, 'best_client', metric)}.")
     if groups := by_group(run, with_samples=not _known(last, "parity_gap")):   # the gap's sentence names them
         yield groups

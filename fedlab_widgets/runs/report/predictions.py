@@ -92,6 +92,19 @@ def client_counts(event: Evaluated) -> np.ndarray:
     return np.array(event.counts).reshape(event.shape or -1)
 
 
+def honest_counts(event: Evaluated) -> np.ndarray:
+    """`client_counts` with zeros for the malicious clients, as summaries over clients read them."""
+    counts = client_counts(event)
+    counts[event.malicious or []] = 0
+    return counts
+
+
+def reported_honest_counts(run: StoredRun) -> np.ndarray | None:
+    """The `honest_counts` of the model that a run reports, if they were recorded."""
+    event = _last(run._table_events)
+    return None if event is None else honest_counts(event)
+
+
 def private_of(run: StoredRun) -> Private | None:
     """How a run released the tables of its last reading; None where it read its counts without noise."""
     return _private(run.experiment, _last(run.events))

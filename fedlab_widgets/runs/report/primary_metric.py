@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 import numpy as np
@@ -102,11 +102,18 @@ def client_values(event: Evaluated) -> list[float] | None:
     return None if event.counts is None else accuracies(np.array(event.counts).reshape(event.shape or -1)).tolist()
 
 
-def client_history(events: list[Event]) -> dict[int, dict[int, float]]:
+def honest_values(event: Evaluated) -> list[float]:
+    """`client_values` with NaN for the malicious clients, as summaries over clients read them."""
+    malicious = set(event.malicious or ())
+    return [math.nan if place in malicious else value for place, value in enumerate(client_values(event) or ())]
+
+
+def client_history(events: list[Event], read: Callable[[Evaluated], list[float] | None] = client_values,
+                   ) -> dict[int, dict[int, float]]:
     """The primary metric by round and client ID, for rounds in which any client has a value."""
     ids = next(([c["client"] for c in event.clients] for event in events if isinstance(event, Started)), [])
     return {event.round: dict(zip(event.clients or ids, values, strict=True)) for event in events
-            if isinstance(event, Evaluated) and (values := client_values(event)) and not np.isnan(values).all()}
+            if isinstance(event, Evaluated) and (values := read(event)) and not np.isnan(values).all()}
 
 
 def group_values(events: Iterable[Event]) -> dict[str, float]:

@@ -26,8 +26,8 @@ from ..store.run_folder import SPEC
 from ..store.run_list import _read, _settings, began
 from ..store.stored_run import StoredRun
 from .differences import settings
-from .predictions import favourable_of, recorded
-from .run_metrics import describe
+from .predictions import client_counts, favourable_of, honest_counts, recorded, reported_honest_counts
+from .run_metrics import OF_CLIENTS, describe
 
 GAPS = 60   # places along the lines of what is possible
 
@@ -140,7 +140,7 @@ def effect(run: StoredRun, before: StoredRun | None = None) -> Effect:
     whom = next(iter(used.values())).fair_between
     if whom == "clients":
         line = np.array([[0.0, 0.0], [100.0, 100.0]])
-        return Effect(whom, _clients(table), _clients(_counts(before)) if before else None, line, None,
+        return Effect(whom, _clients(_honest(run)), _clients(_honest(before)) if before else None, line, None,
                       clear=(_is_clear("mean_client", before, run, lambda each: _estimate(_clients(each).across)),
                              _is_clear("worst_client", before, run, _worst_client)))
     start = next(e for e in run.events if isinstance(e, Started))
@@ -222,6 +222,10 @@ def _counts(run: StoredRun) -> np.ndarray:
     return table
 
 
+def _honest(run: StoredRun) -> np.ndarray:
+    return _counts(run) if (counts := reported_honest_counts(run)) is None else counts
+
+
 def _favoured(table: np.ndarray, good: int) -> np.ndarray:
     """[group, label, answer] of clients' counts: 1 is the favourable label, 0 all others."""
     whole = table.sum(0)
@@ -284,7 +288,8 @@ def _is_clear(metric: str, before: StoredRun | None, after: StoredRun,
     """Whether a metric clearly changed. `estimate` gives it, with its standard error, from an evaluation's counts."""
     if before is None:
         return False
-    first, second = (np.array([estimate(counts) for _, counts in [*recorded(run)][-RECENT - 1:]])
+    read = honest_counts if metric in OF_CLIENTS else client_counts
+    first, second = (np.array([estimate(read(event)) for event, _ in [*recorded(run)][-RECENT - 1:]])
                      for run in (before, after))
     change = of_single_runs(describe(metric), first[:, 0], second[:, 0], math.hypot(first[-1, 1], second[-1, 1]))
     return bool(change.direction)

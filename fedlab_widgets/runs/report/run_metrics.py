@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import accumulate
 from typing import Any
 
@@ -14,13 +14,15 @@ import numpy as np
 from ...core.data.headline import Headline
 from ...core.data.metrics import direction_of
 from ...core.errors import BadInput
-from ...core.events import Evaluated, Started
+from ...core.events import Evaluated, Event, Started
+from ...core.language import translate
 from ...drawing.chart import last_of
 from ...drawing.numbers import significant
+from ...experiments.labels import capitalised
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS, CLIENT_GAINS
 from ..privacy.privacy_guarantees import Guarantee, guarantees_of
 from ..store.stored_run import StoredRun
-from .headline_metric import PERSONAL, headlines_of, personalises
+from .headline_metric import PERSONAL, headlines_of, last_evaluation, personalises
 from .predictions import favourable_of, group_counts
 from .primary_metric import PrimaryMetric
 
@@ -106,6 +108,8 @@ def describe(name: str, primary: PrimaryMetric = PrimaryMetric(), headlines: Seq
     if name == primary.name or name in OF_PRIMARY:
         return Metric(name, OF_PRIMARY.get(name, "Test {}").format(primary.label), "%" * primary.in_percent,
                       primary.higher_is_better, about=about)
+    if name == f"attacker_{primary.name}":  # a defence should leave attackers with a poor model
+        return Metric(name, f"Attackers' {primary.label}", "%" * primary.in_percent, not primary.higher_is_better)
     gap, _, groups = name.partition("(")
     if gap in GAPS and groups:
         return Metric(name, f"{GAPS[gap]}, {groups[:-1].replace(' - ', ' − ')}", "points", signed=True)
@@ -124,6 +128,27 @@ def describe(name: str, primary: PrimaryMetric = PrimaryMetric(), headlines: Seq
     if name in ("accuracy", "attack_success"):
         return Metric(name, PrimaryMetric(name).title, "%", name == "accuracy")
     return Metric(name, primary.other(name).title, "", False if name.endswith("_gap") else direction_of(name))
+
+
+def claimed_headline(claim: str, usual: Headline, events: Sequence[Event]) -> Headline:
+    """The headline for the metric that a demonstration claims, with the `usual` one beside it if their scales agree.
+
+    It stays the usual one if the events lack that metric, or if that is a disparity or a cost, which have own plots.
+    """
+    primary = PrimaryMetric.of(events)
+    last = last_evaluation(events, primary.name)
+    if claim in ("", column_of(usual), *DISPARITIES, *TOTALS) or (last and claim not in last.metrics):
+        return usual
+    metric = describe(claim, primary, [usual.beside] if usual.beside else [])
+    name = translate(primary.label)
+    labels = {primary.name: name, "mean_client": translate("mean client {metric}", metric=name),
+              "worst_client": translate("worst client {metric}", metric=name),
+              "worst_group": translate("worst group {metric}", metric=name),
+              f"attacker_{primary.name}": translate("attackers' {metric}", metric=name)}
+    claimed = Headline(claim, capitalised(labels.get(claim, metric.label)), "",
+                       metric.higher_is_better is not False, "percent" if metric.unit else "number",
+                       view=usual.view, predicts=usual.predicts)
+    return replace(claimed, beside=replace(usual, beside=None)) if claimed.scale == usual.scale else claimed
 
 
 def column_of(headline: Headline) -> str:

@@ -22,8 +22,9 @@ from ..comparison.constant import likeness_to_constant
 from ..comparison.record import Record
 from .gaps import compared_groups, lagging_client, signed_gaps
 from .headline_metric import ON_TEST_SET, formatted, headline_of, last_evaluation
-from .predictions import client_counts, favourable_of, gap_population, group_counts, group_sizes
-from .primary_metric import PrimaryMetric, client_values
+from .predictions import favourable_of, gap_population, group_counts, group_sizes, honest_counts
+from .primary_metric import PrimaryMetric, honest_values
+from .run_metrics import claimed_headline
 from .wider_intervals import counts_persons, design_effect, widened
 
 FEW_SAMPLES = 50   # below this, an accuracy is always given with its interval
@@ -41,8 +42,10 @@ class Summary(NamedTuple):
     text: str = ""
 
 
-def convergence_summary(experiment: Experiment, events: Sequence[Event]) -> Summary:
+def convergence_summary(experiment: Experiment, events: Sequence[Event], claim: str = "") -> Summary:
     """The run's headline metric beside its baseline: the latest value, or at the end that of the selected model.
+
+    `claim` is as in `claimed_headline`.
 
     Example:
         >>> import fedlab_widgets as fl
@@ -50,8 +53,8 @@ def convergence_summary(experiment: Experiment, events: Sequence[Event]) -> Summ
         Summary(label='', value='', note='', text='')
     """
     if (selected := _selected(experiment, events)) is None:
-        return _convergence(experiment, events)
-    summary = _convergence(experiment, evaluated_until(events, selected))
+        return _convergence(experiment, events, claim)
+    summary = _convergence(experiment, evaluated_until(events, selected), claim)
     note = translate("selected on validation samples in round {round}", round=selected)
     return summary._replace(note="; ".join(filter(None, (note, summary.note))))
 
@@ -63,8 +66,8 @@ def _selected(experiment: Experiment, events: Sequence[Event]) -> int | None:
     return None
 
 
-def _convergence(experiment: Experiment, events: Sequence[Event]) -> Summary:
-    headline, metric = headline_of(experiment, events), PrimaryMetric.of(events)
+def _convergence(experiment: Experiment, events: Sequence[Event], claim: str) -> Summary:
+    headline, metric = claimed_headline(claim, headline_of(experiment, events), events), PrimaryMetric.of(events)
     start, last = _start(events), last_evaluation(events, headline.column)
     if start is None or last is None:
         return Summary()
@@ -220,7 +223,7 @@ def _clients(start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:
     about = {client["client"]: client for client in start.clients}
     names = [translate("client {number}", number=str(about.get(i, {}).get("name") or i).removeprefix("Client "))
              for i in last.clients or about]
-    values = {name: value for name, value in zip(names, client_values(last) or (), strict=False)
+    values = {name: value for name, value in zip(names, honest_values(last), strict=False)
               if math.isfinite(value)}
     label = translate("{metric} by client", metric=metric.title)
     ends = [value for name in ("worst_client", "best_client") if (value := last.metrics.get(name)) is not None]
@@ -233,7 +236,7 @@ def _clients(start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:
     is_inexact = metric.name + NOISE_MARGIN in last.metrics or design_effect(start) > 1
     if last.counts is None or not metric.is_class_accuracy or is_inexact:
         return summary
-    table = client_counts(last)
+    table = honest_counts(last)
     samples, correct = table.sum((1, 2, 3)), np.einsum("kgll->k", table)
     if (found := lagging_client(samples, correct)) is None:
         return summary._replace(text=translate("No client is significantly behind the others (5% level, adjusted for "

@@ -14,6 +14,8 @@ from ...core.events import Event, RoundEnded, Shown, Started
 from ...core.version import REVISION, revision_of
 from ...engine.privacy.privacy_record import PrivacyRecord
 from ...experiments.experiment import Experiment
+from ...parts.evaluate.accuracy import ACROSS_CLIENTS, CLIENT_GAINS
+from ...stored.revisions import counted_attackers
 from .stored_run import StoredRun
 
 NEW_RUN = "fl.open_run still reads it. To train it again, call fl.run(run.experiment)"
@@ -54,6 +56,8 @@ def _reasons(e: Experiment | None, start: Started, known: Sequence[Event]) -> It
     if not OLDEST_REVISION <= revision_of(start.settings) <= REVISION:
         version = start.settings.get("fedlab_widgets", "0.1")
         yield f"it began with version {version}, which trained differently"
+    if e is not None and _stops_by_clients(e) and counted_attackers(known):
+        yield "its early stopping counted malicious clients, which client metrics now leave out"
     if e is None or not e.is_private:
         return
     from ...experiments.privacy_checks import budget_problems  # other runs need no accountant
@@ -63,6 +67,10 @@ def _reasons(e: Experiment | None, start: Started, known: Sequence[Event]) -> It
     has_changed = _draws_secret_noise(e) and not record.has_secret_noise
     if has_changed and any(guarantee.spent and guarantee.seeded for guarantee in record.guarantees()):
         yield "it began with seeded noise, which is no longer the default on your data"
+
+
+def _stops_by_clients(e: Experiment) -> bool:
+    return e.evaluate.prefers_validation or e.evaluate.monitor in (*ACROSS_CLIENTS, *CLIENT_GAINS)
 
 
 def _draws_secret_noise(e: Experiment) -> bool:

@@ -237,7 +237,8 @@ class StoredRun:
         - `accuracy`, `loss`: on the test set, after the round. For personalised models, see
           `evaluate.test_personalised`.
         - `mean_client`, `worst_client`, `best_client`, gaps and disparities: on the clients' validation samples,
-          unless `notes` names other samples for the gaps. Disparities are plug-in estimates in bits.
+          unless `notes` names other samples for the gaps. Disparities are plug-in estimates in bits. The first three
+          leave out malicious clients, whose mean is `attacker_accuracy`. `worst_group` is the worst group's result.
         - `bytes_up`, `bytes_down`: communication in that round.
         - `seconds`: wall-clock time on this machine; `simulated`: simulated client and network time, if there is a
         network.

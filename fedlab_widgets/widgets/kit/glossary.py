@@ -100,7 +100,7 @@ GLOSSARY: dict[str, Word] = {
         "An RMSE of 7 is a typical error of about 7, in the units of the target.",
         "Compare the test set with the worst client."),
     "worst client": Word(
-        "The worst client is the one on whose validation samples the model performs worst in that round.",
+        "The worst client is the honest one on whose validation samples the model performs worst in that round.",
         "With 88% mean accuracy and 69% at the worst client, the mean hides a poorly served client.",
         "Check its number of samples first: the metric of a small client is noisy."),
     "confidence interval": Word(

@@ -121,6 +121,7 @@ class BoardControls:
                 "offer": offer.label if offer else "",
                 "idle": idle,
                 "axis": state.example.axis if state.example else "rounds",
+                "metric": state.leading_metric,
                 "problem": state.trouble.text or (conflict.reason if conflict else ""),
             }
 

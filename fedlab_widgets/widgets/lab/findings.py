@@ -23,11 +23,11 @@ class Side(NamedTuple):
 
 
 class Findings:
-    """Compares two runs in any of their rounds."""
+    """Compares two runs in any of their rounds. `lead` is as in `Contrast`."""
 
-    def __init__(self, before: Side, after: Side) -> None:
+    def __init__(self, before: Side, after: Side, lead: str = "") -> None:
         self._before, self._after = before, after
-        self._contrast = Contrast([before.record], [after.record])
+        self._contrast = Contrast([before.record], [after.record], lead)
 
     def at(self, round: int | None, criteria: Iterable[str]) -> dict[str, Any]:
         """The comparison up to a round, or for None at the runs' ends, as `sentence.js` and `results.js` read it.

@@ -31,7 +31,8 @@ from .plotted_run import PlottedRun
 class RunFeed:
     """Brings the events of one run to its plots, and keeps the texts that summarise them."""
 
-    def __init__(self, entry: RunEntry, metric: PrimaryMetric) -> None:
+    def __init__(self, entry: RunEntry, metric: PrimaryMetric, claim: str) -> None:
+        self.claim = claim
         self.entry, self.plotted = entry, PlottedRun.blank(entry.experiment, metric)
         self.events: list[Event] = []  # those that are plotted
         self.notes = ""  # under the bytes
@@ -46,6 +47,7 @@ class RunFeed:
         for event in fresh:
             if isinstance(event, Started):
                 self.plotted = PlottedRun.begun(entry.experiment, event)
+                self.plotted.claim = self.claim
             self.plotted.hear(event)
         self._evaluations += sum(isinstance(event, (Started, Evaluated, Stopped)) for event in fresh)
         rounds = sorted({event.round for event in fresh if isinstance(event, (RoundEnded, Evaluated)) and event.round})
@@ -57,7 +59,7 @@ class RunFeed:
     def headlines(self, criterion: str) -> Sequence[Summary]:
         if self._summarised[0] != (question := (criterion, self._evaluations)):
             e = self.entry.experiment
-            summaries = convergence_summary(e, self.events), disparity_summary(e, self.events, criterion)
+            summaries = convergence_summary(e, self.events, self.claim), disparity_summary(e, self.events, criterion)
             self._summarised = question, summaries
         return self._summarised[1]
 
@@ -117,8 +119,9 @@ class LiveFeed:
         return self._related[2]
 
     def _show(self, entry: RunEntry, relations: dict[RunEntry, Relation]) -> RunFeed:
-        metric = self._board.runs()[0].metric
-        self._feeds = {each: self._feeds.get(each) or RunFeed(each, metric) for each in (entry, *relations)}
+        metric, claim = self._board.runs()[0].metric, self._state.leading_metric
+        known = {each: feed for each, feed in self._feeds.items() if feed.claim == claim}
+        self._feeds = {each: known.get(each) or RunFeed(each, metric, claim) for each in (entry, *relations)}
         for each, feed in self._feeds.items():
             feed.advance()
             feed.plotted.change(relation=relations.get(each, Relation()))

@@ -24,6 +24,7 @@ from ...runs.report.gaps import compared_groups, gap_columns
 from ...runs.report.headline_metric import headline_of
 from ...runs.report.predictions import favourable_of, group_counts
 from ...runs.report.primary_metric import PrimaryMetric, client_values
+from ...runs.report.run_metrics import claimed_headline
 from ...runs.store.lineage import marker
 from ..state.run_changes import Relation, data
 from .round_details import RoundDetails
@@ -91,6 +92,7 @@ class PlottedRun:
     made: Any = None
     metric: PrimaryMetric = PrimaryMetric()
     headline: Headline | None = None
+    claim: str = ""  # the metric of a demonstration's claim, which leads in place of `headline`
     rows: dict[int, dict] = field(default_factory=dict)
     packed: dict[int, np.ndarray] = field(default_factory=dict)
     events: list[Event] = field(default_factory=list)  # its start, branch points and evaluations
@@ -184,7 +186,7 @@ class PlottedRun:
         e, metric, groups = self.made, self.metric, self.groups
         row: dict[str, Any] = {**event.metrics, "round": event.round, "accuracy": event.metrics.get(metric.name)}
         if not e.partition.splits_columns:
-            row["client_accuracy"] = client_values(event)
+            row |= {"client_accuracy": client_values(event), "malicious": event.malicious}
         row |= {
             name: value for name, curve in self.curves().items() if math.isfinite(value := curve.value(event.metrics))
         }
@@ -236,6 +238,8 @@ class PlottedRun:
         known: dict[str, Any] = {name: _number(row[name]) for name in FIELDS if row.get(name) is not None}
         if (each := row.get("client_accuracy")) is not None:
             known["client_accuracy"] = _fitted(each, len(self.clients))
+        if row.get("malicious"):
+            known["malicious"] = row["malicious"]
         with self.lock:
             self.rows.setdefault(int(row["round"]), {}).update(known)
             self._renew(int(row["round"]))
@@ -270,9 +274,10 @@ class PlottedRun:
 
     @property
     def lead(self) -> Headline:
-        return self.headline or Headline(
+        usual = self.headline or Headline(
             self.metric.name, self.metric.title, scale="percent" if self.metric.in_percent else "number"
         )
+        return claimed_headline(self.claim, usual, self.events)
 
     def curves(self) -> dict[str, Headline]:
         """The headline and the metric beside it, by the field of a row that carries each."""
@@ -342,7 +347,9 @@ class PlottedRun:
             out[: len(FIELDS)] = [row.get(name, math.nan) for name in FIELDS]
             each = row.get("client_accuracy")
             if each is not None and not np.isnan(each).all():
-                out[len(FIELDS)] = np.nanargmin(self.metric.sign * each)
+                merits = self.metric.sign * each
+                merits[row.get("malicious", [])] = np.inf
+                out[len(FIELDS)] = np.nanargmin(merits)
                 out[len(COLUMNS) :] = each[: self.lines]
             self.packed[number] = out
         return self.packed[number]

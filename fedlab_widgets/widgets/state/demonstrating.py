@@ -9,11 +9,14 @@ from ...core.text import size, span
 from ...core.threads import aside
 from ...experiments.demonstrations.papers import paper_of
 from ...parts.task.benchmarks.downloadable import Downloadable
+from ...runs.report.headline_metric import headline_of
+from ...runs.report.run_metrics import column_of
 from .actions import run_example
 from .lab_state import LabState
 from .settings.quick_starts import QuickStart
 
 if TYPE_CHECKING:
+    from ...experiments.demonstrations.record import Demonstration
     from ...experiments.scenarios import Entry
 
 QUICK_SECONDS = 30  # of training alone; with the lab's evaluations that is about a minute
@@ -38,6 +41,7 @@ def example_of(entry: Entry) -> QuickStart | None:
         result=result_of(found),
         setting=found.label if found.is_claim else "",
         axis=found.axis,
+        metric=_leading_metric(found),
     )
 
 
@@ -89,6 +93,12 @@ def stored_verdict(example: QuickStart) -> str:
         verdict = translate(paper.verdict)
         sentences.append(translate("The gallery's notebook is closer to the paper: “{verdict}”.", verdict=verdict))
     return " ".join(sentences)
+
+
+def _leading_metric(demonstration: Demonstration) -> str:
+    """A claim's perplexity is that of the loss that leads the run's report, such as that of the plugged-in model."""
+    first = demonstration.metric_names[0]
+    return column_of(headline_of(demonstration.experiment)) if first == "perplexity" else first
 
 
 def _missing_dataset(example: QuickStart) -> Downloadable | None:

@@ -143,6 +143,11 @@ class LabState(traitlets.HasTraits):
         return None if isinstance(self.selection, RunEntry) else self.selection
 
     @property
+    def leading_metric(self) -> str:
+        """The metric of a demonstration's claim, by its name in `fl.difference`; "" without a demonstration."""
+        return self.example.metric if self.example else ""
+
+    @property
     def is_training(self) -> bool:
         """Whether a single run is in progress, or about to start."""
         return self.trainer.current is not None or self._is_live_due

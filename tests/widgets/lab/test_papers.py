@@ -39,6 +39,11 @@ def test_one_click_trains_a_paper_beside_its_rival_with_the_claim_and_the_result
     assert s.lab._state.selected_run.name == "RFFL"
     _, own, rival = result_of(wanted).figures[0]
     assert all(text in s.lab._point.value for text in (wanted.claim, own, rival, "Holds.")) and not s.notice["offer"]
+    assert s.lab.board.controls["metric"] == "attacker_accuracy"
+    plotted = s.lab.board.runs()
+    shown = [each.rows[wanted.experiment.rounds]["headline"] for each in plotted]
+    assert shown[0] == run.clients.query("liar").accuracy.mean() < 0.4 < 0.8 < shown[1]
+    assert s.lab.board._status["headlines"][0][1] == f"{shown[0]:.1%}"
     names = {}
     exec(s.lab._state.code().split("fl.difference")[0].replace("run = fl.run", ""), names)
     assert [names["experiment"], names["baseline"]] == wanted.runs

@@ -35,6 +35,7 @@ class QuickStart:
     result: Result | None = None   # what was measured for these two experiments
     setting: str = ""   # what the reader must know of it
     axis: str = "rounds"   # the horizontal axis on which they are fairly compared
+    metric: str = ""   # the one that `point` is about
 
     def describes(self, e: Experiment) -> bool:
         """Whether `point` is still about an experiment. An example invites changes; a demonstration does not."""
