@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
@@ -17,17 +18,23 @@ from .over_rounds import started
 
 MOST_NAMED = 12   # classes with counts in their cells, and with curves in the legend
 MOST_TICKS = 20
+MOST_CELLS = 100   # along each axis; more would be smaller than a few pixels, and each adds a tooltip to the notebook
 
 
 def confusion(run: StoredRun, _: str) -> tuple[Chart, dict[str, Any]]:
-    """Counts by true and predicted class. Shades are shares of the true class, so that rare classes show."""
+    """Counts by true and predicted class. Shades are shares of the true class, so that rare classes show.
+
+    With more than `MOST_CELLS` classes, a cell pools consecutive ones. The table still has every pair.
+    """
     held = _predictions(run, "confusion")
     labels = list(held.labels)
     if held.predictions.max() >= len(labels):   # the model has more outputs than the data have classes
         labels.append("(other)")
-    size, names = len(labels), shortened(labels, 16)
-    counts = np.zeros((size, size), dtype=int)
-    np.add.at(counts, (held.targets, held.predictions.clip(max=size - 1)), 1)
+    table = np.zeros((len(labels), len(labels)), dtype=int)
+    np.add.at(table, (held.targets, held.predictions.clip(max=len(labels) - 1)), 1)
+    step = math.ceil(len(labels) / MOST_CELLS)
+    counts, names = _pooled(table, shortened(labels, 16), step)
+    size, pooling = len(names), f" Each cell pools {step} classes." * (step > 1)
     shares = counts / counts.sum(1, keepdims=True).clip(min=1)
     tips = [[f"{names[i]} predicted as {names[j]}: {counts[i, j]:,} ({shares[i, j]:.1%})" for j in range(size)]
             for i in range(size)]
@@ -37,8 +44,16 @@ def confusion(run: StoredRun, _: str) -> tuple[Chart, dict[str, Any]]:
     ticks = [*enumerate(names)][::math.ceil(size / MOST_TICKS)]
     chart = Chart(Axis((-0.5, size - 0.5), "Predicted class", ticks), Axis((size - 0.5, -0.5), "True class", ticks),
                   marks, shades=Shades(0, 1, strongest=BEHIND_TEXT, legend=False),
-                  note=f"{_source(run, held)} Shades are shares of each row.")
-    return chart, {"true": np.repeat(labels, size), "predicted": labels * size, "count": counts.flatten()}
+                  note=f"{_source(run, held)} Shades are shares of each row.{pooling}")
+    return chart, {"true": np.repeat(labels, len(labels)), "predicted": labels * len(labels), "count": table.flatten()}
+
+
+def _pooled(counts: np.ndarray, names: Sequence[str], step: int) -> tuple[np.ndarray, list[str]]:
+    """The counts and names of blocks of so many consecutive classes."""
+    starts = range(0, len(names), step)
+    blocks = [names[start:start + step] for start in starts]
+    pooled = np.add.reduceat(np.add.reduceat(counts, starts, axis=0), starts, axis=1)
+    return pooled, [block[0] if len(block) == 1 else f"{block[0]} to {block[-1]}" for block in blocks]
 
 
 def roc(run: StoredRun, _: str) -> tuple[Chart, dict[str, Any]]:
