@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import ipywidgets as w
+
 from ...core.errors import BadInput
 from ...experiments.experiment import Experiment
 from ...experiments.path_aliases import our_path, rooted
@@ -15,10 +17,10 @@ from ..state.settings.main_controls import CONTROLS, controls
 from ..state.settings.main_controls import Control as ControlState
 from ..state.settings.numbers import unknown_setting
 from .setup_panel import SetupPanel
-from .state_traits import StateTrait, announce
+from .state_traits import Notifier, StateTrait
 
 
-class Control(SetupPanel):
+class Control(SetupPanel, w.ValueWidget):
     """A menu or slider for one setting. Raises BadInput if the experiment has no such setting, or it is fixed."""
 
     value = StateTrait(
@@ -27,7 +29,7 @@ class Control(SetupPanel):
         "The number, or the name of the menu's entry.",
     )
 
-    def __init__(self, lab: LabState, initial: Experiment, setting: str) -> None:
+    def __init__(self, lab: LabState, notifier: Notifier, initial: Experiment, setting: str) -> None:
         e = lab.settings.experiment
         if isinstance(setting, str) and setting not in CONTROLS:
             setting = our_path(rooted(setting), [e])
@@ -37,10 +39,9 @@ class Control(SetupPanel):
             raise unknown_setting(e, "setting", setting, [key for key in CONTROLS if key != "device"])
         if any(within(found[key].path, fixed) for fixed in lab.settings.fixed):
             raise BadInput(f"setting = {setting!r} is fixed in this lab; leave it out of fixed= to give it a control")
-        self._setting = setting
+        self._setting, self._notifier = setting, notifier
         super().__init__(lab, initial, reveal=lambda _: None, show=[setting], is_bare=True)
-        self._announced = self.value
-        lab.observe(self._announce, "changes")
+        notifier.watch(self, "value", trigger="changes")
 
     def _own_controls(self, e: Experiment, usual: dict[str, ControlState]) -> dict[str, ControlState]:
         return _named(super()._own_controls(e, usual), self._setting)
@@ -62,12 +63,6 @@ class Control(SetupPanel):
                 raise BadInput(f"{self._setting} is not a setting of the present experiment; change its part first")
             if value != current[1].value:
                 self._settings.restore(outcome(self._settings, current[0], value).choices)
-
-    def _announce(self, _: object) -> None:
-        old, self._announced = self._announced, self.value
-        if old != self._announced:
-            with self._lab.reporting():
-                announce(self, "value", old, self._announced)
 
 
 def _named(found: dict[str, ControlState], setting: str) -> dict[str, ControlState]:

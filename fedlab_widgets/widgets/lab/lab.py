@@ -41,7 +41,7 @@ from .run_views import RunViews
 from .saved_output import SavedOutput
 from .setup_panel import SetupPanel
 from .shared_runs import sweeps_of
-from .state_traits import StateTrait, announce
+from .state_traits import Notifier, StateTrait
 
 if TYPE_CHECKING:
     from ...studies.sweep_results import Sweep
@@ -195,7 +195,7 @@ class Lab(w.VBox):
     @property
     def busy(self) -> bool:
         """Whether a run or curves are training, or about to start."""
-        return self._state.is_busy
+        return self._notifier.is_busy()
 
     def start(self) -> None:
         """Start a run with the current settings, as the Start button does. `wait` raises if that is refused."""
@@ -247,7 +247,7 @@ class Lab(w.VBox):
 
         self._check_open()
         with speaking(self._state.language):
-            return self._hand_out(Control(self._state, self._initial, setting))
+            return self._hand_out(Control(self._state, self._notifier, self._initial, setting))
 
     def view(self, name: str) -> w.Widget:
         """One picture of the lab, for your own layout. It stays live, in any number of cells.
@@ -281,6 +281,7 @@ class Lab(w.VBox):
         if not isinstance(run, Run):
             raise BadInput(f"run = {run!r:.60} is not a Run; use the result of fl.run, or fl.open_run(folder)")
         self._state.open_run(run)
+        self._notifier.deliver()
 
     def settings(self, wanted: bool = True) -> None:
         """Open or close *All settings*."""
@@ -390,13 +391,9 @@ class Lab(w.VBox):
         self.board.observe(self._list_method_state, "views")
         state.observe(self._follow_state, "changes")
         state.observe(self._uncover_demonstration, "example")
-        state.observe(self._announce, ["experiment", "run", "round", "client"])
-
-    def _announce(self, change: Any) -> None:
-        """Call the user's observers. What they raise is shown, and ends nothing."""
-        if change.name != "run" or change.new is not None:
-            with self._state.reporting():
-                announce(self, change.name, change.old, change.new)
+        self._notifier = Notifier(state, self)
+        for name in ("experiment", "round", "client"):
+            self._notifier.watch(self, name, trigger=name)
 
     def _uncover_demonstration(self, change: Any) -> None:
         """The search box that led to it lies over the plots."""

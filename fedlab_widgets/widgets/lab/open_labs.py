@@ -45,8 +45,8 @@ def predecessor(name: str | None) -> Lab | None:
     earlier = {lab: origin for lab, origin in _OPEN.items() if origin.execution is not here.execution}
     same_cell = [lab for lab, origin in earlier.items() if origin.cell == here.cell]
     # A notebook that stores no cell IDs gets new ones when the page is reloaded.
-    reloaded = [lab for lab, origin in earlier.items() if lab.busy and origin.code == here.code
-                and origin.page != here.page]
+    reloaded = [lab for lab, origin in earlier.items() if origin.code == here.code and origin.page != here.page
+                and lab.busy]
     return next(iter(same_cell + reloaded), None)
 
 
