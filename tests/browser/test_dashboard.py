@@ -62,6 +62,10 @@ def test_the_dashboard_in_jupyterlab(cell):
         page.page.locator(".flb-large .flb-save").click()
     assert download.value.path().read_bytes().startswith(b"\x89PNG")
 
+    page = cell(DASHBOARD, 1366, 768)  # the new lab shows a run that it has taken over
+    accuracy = page.kernel("print(f'{lab.run.history.accuracy.iloc[-1]:.1%}')").strip()
+    expect(page.page.locator(".widget-label", has_text="Final test accuracy")).to_contain_text(accuracy)
+
 
 @pytest.mark.release
 def test_a_live_lab_shows_an_earlier_value_without_training_and_leaves_a_picture(cell):

@@ -2,6 +2,8 @@
 
 import asyncio
 import shutil
+import threading
+from contextvars import ContextVar
 
 import ipywidgets as w
 import pytest
@@ -77,6 +79,46 @@ def test_a_bad_value_is_refused_and_changes_nothing(make, refused, name, value, 
     lab = make(fixed={"rounds": 4})
     refused(lambda: setattr(lab, name, value), *words)
     assert (lab.experiment, lab.run, lab.round, lab.client) == (SMALL, None, 0, None)
+
+
+def test_observers_run_on_the_loop_in_the_cells_context_also_after_a_rerun(make):
+    cell_number = ContextVar("cell")
+
+    async def cell(number):
+        cell_number.set(number)
+        lab, heard, slider = make(live=True), [], w.IntSlider(max=4)
+        until(lambda: lab.run)  # the run ends before the cell reaches `observe`
+        lab.client = 0
+        lab.observe(lambda change: heard.append((change.new, cell_number.get(), threading.current_thread())), "run")
+        w.link((lab, "round"), (slider, "value"))
+        cell_number.set(None)
+        run = await lab.wait(120)
+        assert heard == [(run, number, threading.current_thread())] and slider.value == 4
+        lab.round = 2
+        assert slider.value == 2 and not lab._problem.value
+        return run
+
+    assert asyncio.run(cell(1)) is asyncio.run(cell(2))
+
+
+def test_a_cell_that_blocks_the_loop_hears_of_each_run_when_it_polls(make):
+    async def cell():
+        lab, heard = make(), []
+        lab.observe(lambda change: heard.append(change.new.experiment.rounds), "run")
+        for rounds in (1, 2):
+            lab.experiment = SMALL.changed(rounds=rounds)
+            lab.start()
+            until(lambda: not lab.busy)
+        return [*heard]
+
+    assert asyncio.run(cell()) == [1, 2]
+
+
+def test_a_control_works_in_interact(make):
+    lab, seen = make(), []
+    w.interactive(lambda alpha: seen.append(alpha), alpha=lab.control("partition.alpha"))
+    lab.experiment = SMALL.changed(**{"partition.alpha": 2.0})
+    assert seen[-1] == 2
 
 
 def test_an_observers_exception_is_shown_and_the_run_goes_on(make):
