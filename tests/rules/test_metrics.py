@@ -13,6 +13,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.data.metrics import ALIASES, FROM_COUNTS, FROM_SUMS, named
+from fedlab_widgets.runs.figures.classification import confusion
 from fedlab_widgets.runs.report.run_metrics import final_values
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
@@ -144,6 +145,16 @@ def test_reports_give_the_selected_model_and_the_positive_class(tmp_path):
     assert [*run.figure("confusion").data["count"]] == [*sk.confusion_matrix(held.targets, held.predictions).flat]
     curve = run.figure("roc").data
     assert sk.auc(curve["false positive rate"], curve["true positive rate"]) == same(expected("auc", held))
+
+
+def test_a_confusion_matrix_of_many_classes_pools_its_cells_and_keeps_its_table(tmp_path):
+    x = np.random.default_rng(0).normal(size=(1005, 4)).astype(np.float32)
+    task = fl.from_arrays(x, np.arange(1005) % 201, kind="classification")
+    run = fl.run(fl.Experiment(task=task, net=fl.Logistic(), partition=fl.IID(clients=2), rounds=1), tmp_path / "run")
+    chart, table = confusion(run, "")
+    held = run.predict()
+    pooled = sk.confusion_matrix(held.targets // 3, held.predictions // 3, labels=range(67), normalize="true")
+    assert np.allclose(chart.marks[0].values, pooled) and len(table["count"]) == 201**2
 
 
 def test_patience_starts_again_with_each_task(tmp_path):

@@ -26,7 +26,7 @@ from ..store.run_folder import SPEC
 from ..store.run_list import _read, _settings, began
 from ..store.stored_run import StoredRun
 from .differences import settings
-from .predictions import client_counts, favourable_of, honest_counts, recorded, reported_honest_counts
+from .predictions import favourable_of, honest_counts, recorded, reported_honest_counts
 from .run_metrics import OF_CLIENTS, describe
 
 GAPS = 60   # places along the lines of what is possible
@@ -288,8 +288,8 @@ def _is_clear(metric: str, before: StoredRun | None, after: StoredRun,
     """Whether a metric clearly changed. `estimate` gives it, with its standard error, from an evaluation's counts."""
     if before is None:
         return False
-    read = honest_counts if metric in OF_CLIENTS else client_counts
-    first, second = (np.array([estimate(read(event)) for event, _ in [*recorded(run)][-RECENT - 1:]])
+    first, second = (np.array([estimate(honest_counts(event) if metric in OF_CLIENTS else counts)
+                               for event, counts in [*recorded(run)][-RECENT - 1:]])
                      for run in (before, after))
     change = of_single_runs(describe(metric), first[:, 0], second[:, 0], math.hypot(first[-1, 1], second[-1, 1]))
     return bool(change.direction)
