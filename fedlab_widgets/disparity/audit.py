@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from ..core.advice import advice
 from ..core.errors import BadInput
 from ..core.identifiers import alike, clean, identifiers
 from ..core.watched import finished, watched
@@ -388,5 +389,5 @@ def _wrong_groups(name, found: list, n: int, several: bool) -> str:
         return f"group = {name!r} has only the value {value}; with a single group there is nothing to compare"
     what = "combinations" if several else "values"
     way = "name fewer columns, or merge some values" if several else "merge some"
-    return (f"group = {name!r} has {n:,} different {what}; from 2 to {MOST_GROUPS} can be compared; {way}, or bin a "
-            "numeric column, e.g. bins=4 or bins=[18, 25, 40, 65]")
+    other = advice("bins", "bin a numeric column, e.g. bins=4 or bins=[18, 25, 40, 65]")
+    return f"group = {name!r} has {n:,} different {what}; from 2 to {MOST_GROUPS} can be compared; {way}, or {other}"

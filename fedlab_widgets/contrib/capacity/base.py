@@ -307,7 +307,7 @@ class PartialTraining(fl.HoldsOptimiser):
         if getattr(e.aggregate, "denominator", None) != "cohort" or e.aggregate.name != "mean":
             yield fl.Problem(f"{who} averages each parameter over the clients that hold it, which aggregate = "
                              f"{type(e.aggregate).__name__} does not do with these settings",
-                             "set aggregate to fl.Mean()",
+                             "set aggregate to 'mean'",
                              "aggregate")
         if e.encode.name != "uncompressed":
             yield fl.Problem(f"{who} sends updates of different lengths, which encode = {type(e.encode).__name__} does "

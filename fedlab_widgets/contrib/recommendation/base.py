@@ -49,7 +49,7 @@ class Recommender(fl.Local):
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
         if not isinstance(e.task, fl.Recommendation):
             yield fl.Problem(f"local = {type(self).__name__} needs interactions between users and items, but task = "
-                             f"{type(e.task).__name__}", "set task to 'web_visits', or use fl.from_interactions",
+                             f"{type(e.task).__name__}", "set task to 'web_visits', or load your own interactions",
                              "task")
         if self.needs_net not in ("", e.net.name):
             yield Problem(f"local = {type(self).__name__} cannot train net = {type(e.net).__name__}",

@@ -37,7 +37,7 @@ class ItemScores(fl.Net):
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
         if not isinstance(e.task, fl.Recommendation):
             yield fl.Problem(f"net = {type(self).__name__} ranks items, but task = {type(e.task).__name__} has none",
-                             "set task to 'web_visits', or use fl.from_interactions", "task")
+                             "set task to 'web_visits', or load your own interactions", "task")
 
     def example(self) -> dict[str, Any]:
         return {"task": {"part": "web_visits", "min_visits": 22}, "partition": "natural",

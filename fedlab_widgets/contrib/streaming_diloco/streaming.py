@@ -73,7 +73,7 @@ class Streaming(Adam):
         if (not isinstance(e.schedule, Synchronous) or not isinstance(e.schedule.sampler, AllClients)
                 or e.schedule.dropout):
             yield Problem("local = Streaming needs every client in every round, or it would miss fragments",
-                          "set schedule to 'Synchronous' with sampler=all_clients and dropout=0", "schedule")
+                          "set schedule to 'synchronous', with all clients and no dropout", "schedule")
         if not isinstance(e.distribute, (Broadcast, Changes)):
             yield Problem("local = Streaming sends differences from the global model, but distribute = "
                           f"{e.distribute._title} starts clients from another model",

@@ -86,7 +86,7 @@ def _split_problems(e: Experiment, task: Task) -> Iterator[Problem]:
     partition = unpooled(e.partition)
     protects_whole_persons = e.local.protects_persons or not e.local.protected_unit
     if not (built_in_name(partition) and partition._assigns_alone(task, protects_whole_persons)):
-        fix = "use partition=fl.IID()" if task._has_own_hashes else "use the clients that your data define"
+        fix = "set partition to 'iid'" if task._has_own_hashes else "use the clients that your data define"
         yield Problem(f"with partition = {partition._title}, one row can move others to another client", fix)
     if e.local.protected_unit == "label" and task._has_own_hashes:
         yield Problem("a row's label decides its set and its client", "pass your own test=, validation= and client=")

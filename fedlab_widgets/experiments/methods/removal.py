@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any
 
+from ...core.advice import advice
 from ...core.errors import BadInput
 from ...core.spec.part import Part, parts_in
 from ...core.spec.problem import Problem, problems_of
@@ -36,9 +37,10 @@ def with_removals(e: Experiment, changes: Changes, error: BadInput, cls: type[Ex
         return []
     first, *others = problems_of(error)
     code = " or ".join(", ".join(map(_as_code, removal)) for removal in removals)
+    how = advice("removal", f"add {code}", removals=removals)
     fix = f"{first.fix}. " if first.fix else ""
-    advice = "To remove what is in the way" if fix else "to remove what is in the way"
-    return [type(first)(first.text, f"{fix}{advice}, add {code}", first.paths, [*first.changes, *removals]), *others]
+    aim = "To remove what is in the way" if fix else "to remove what is in the way"
+    return [type(first)(first.text, f"{fix}{aim}, {how}", first.paths, [*first.changes, *removals]), *others]
 
 
 def _succeeds(e: Experiment, changes: Changes, cls: type[Experiment]) -> bool:

@@ -45,4 +45,4 @@ class PseudoLabel(fl.Method):
     def remarks(self, plan: fl.Plan) -> Iterator[str]:
         if plan.world.shards.unlabelled is None and plan.world.shards.never_labelled is None:
             yield fl.Problem("pseudo_label has no effect without unlabelled samples",
-                             "mark yours with unlabelled=, or use partition=fl.HiddenLabels()")
+                             "mark yours with unlabelled=, or set partition to 'hidden_labels'")

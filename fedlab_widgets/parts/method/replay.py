@@ -47,4 +47,4 @@ class Replay(fl.Method):
 
     def remarks(self, plan: fl.Plan) -> Iterator[str]:
         if not plan.experiment.partition.changes_over_rounds:
-            yield fl.Problem("replay has no effect unless the data change", "use partition=fl.ClassIncremental()")
+            yield fl.Problem("replay has no effect unless the data change", "set partition to 'class_incremental'")

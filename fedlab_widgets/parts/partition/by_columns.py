@@ -97,7 +97,7 @@ class ByColumns(Partition):
                           "partition", [{"partition": self}])
         elif not e.local.needs_columns:
             yield Problem(f"local = {e.local._title} needs whole samples with labels, but partition = ByColumns gives "
-                          "each client only some columns", "use local=fl.Vertical() with net=fl.Joined()", "local",
+                          "each client only some columns", "set local to 'vertical' and net to 'joined'", "local",
                           [self.example() | {"name": "vertical", "local.batch": 128}])
         for slot in HORIZONTAL if e.local.needs_columns else ():
             value, default = getattr(e, slot), type(e).model_fields[slot].default

@@ -14,6 +14,7 @@ import numpy as np
 import torch
 from pydantic import Field, PrivateAttr
 
+from ...core.advice import advice
 from ...core.data.client_data import Data, Unlabelled
 from ...core.data.public_sizes import Sizes, training_size
 from ...core.errors import BadInput
@@ -298,8 +299,8 @@ def _floats(x: torch.Tensor) -> torch.Tensor:
 def rows_of(task: Arrays) -> Rows:
     """The rows behind a task, by field name. Raises BadInput when this process does not have them."""
     if not find_rows(task):
-        raise BadInput(f"task = {task.title!r}: the data with fingerprint {task.sha256[:12]}… are not loaded; call "
-                       f"{task.made_by} first")
+        raise BadInput(f"task = {task.title!r}: the data with fingerprint {task.sha256[:12]}… are not loaded; "
+                       + advice("data", f"call {task.made_by} first"))
     return ROWS[task.sha256]
 
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from ...core.advice import advice
 from ...core.data.targets import is_continuous
 from ...core.errors import BadInput
 from ...core.identifiers import NUMBER, alike, match
@@ -41,7 +42,6 @@ if TYPE_CHECKING:
 MOST_LABELS = 50
 FEWEST_ROWS = 10
 SPLIT_BY = ("split_by_time", "split_by_id")
-PERSONAL = "it seems to identify persons (to keep it, pass include=[{!r}], or untick it in the lab)"
 FEATURE_BYTES = 8  # a float32 in the task, and another once it is split for a run
 
 
@@ -313,7 +313,7 @@ def _feature_columns(
     table: Table, rows: pd.DataFrame, names: Sequence[Any], include: Sequence[Any], personal: Sequence[Any]
 ) -> tuple[dict[Any, Kind], dict[str, str]]:
     """The kinds of the columns that make features, and why the others make none. Raises BadInput."""
-    found, refused = {name: Kind("text", useless=PERSONAL.format(name)) for name in personal}, {}
+    found, refused = {name: Kind("text", useless=_why_personal(name)) for name in personal}, {}
     for name in names:
         column = rows[name]
         try:
@@ -325,19 +325,24 @@ def _feature_columns(
     if len(refused) == 1:
         raise next(iter(refused.values()))
     if refused:
+        fix = advice("exclude", f"leave them out with exclude={[*refused]}", columns=refused)
         raise BadInput(
-            f"{len(refused)} columns cannot become features, because they contain IDs, names or free text: leave them "
-            f"out with exclude=[{', '.join(map(repr, refused))}]"
+            f"{len(refused)} columns cannot become features, because they contain IDs, names or free text: {fix}"
         )
     kinds = {name: kind for name, kind in found.items() if not kind.useless}
     widths = {name: len(kind.features) for name, kind in kinds.items()}
     if not (features := sum(widths.values())):
-        fix = f", or keep one that seems to identify persons with include={[*personal]}" if personal else ""
-        raise BadInput(f"no feature columns are left; exclude fewer columns{fix}")
+        fix = advice("include", f"keep one that seems to identify persons with include={[*personal]}", columns=personal)
+        raise BadInput("no feature columns are left; exclude fewer columns" + (f", or {fix}" if personal else ""))
     widest = [f"{name!r} makes {widths[name]}" for name in sorted(widths, key=lambda name: -widths[name])[:3]]
     work = f"training on {len(rows):,} rows of {features:,} features"
     require_memory(FEATURE_BYTES * len(rows) * features, work, f"use fewer rows, or exclude columns: {listed(widest)}")
     return kinds, {str(name): kind.useless for name, kind in found.items() if kind.useless}
+
+
+def _why_personal(name: Any) -> str:
+    fix = advice("include", f"pass include=[{name!r}]", columns=[name])
+    return f"it seems to identify persons (to keep it, {fix})"
 
 
 def _spellings(kinds: Mapping[Any, Kind], unlabelled_rows: pd.DataFrame) -> Iterator[str]:
@@ -405,8 +410,8 @@ def _check_labels(outcome: Any, y: Values, favourable: Any, kind: str) -> None:
     if len(labels) > MOST_LABELS:
         raise BadInput(
             f"outcome = {outcome!r} has {len(labels):,} distinct values ({some}), but classification "
-            f"supports 2 to {MOST_LABELS}; bin numbers with pandas.cut, or choose another column; to "
-            'predict a number, set kind="regression"'
+            f"supports 2 to {MOST_LABELS}; bin the numbers first, or choose another column; to predict a number, "
+            + advice("kind", 'set kind="regression"')
         )
     if favourable is not None and match(favourable, map(str, labels)) is None:
         raise BadInput(f"favourable = {favourable!r} is not a value of {outcome!r}; its values are {some}")

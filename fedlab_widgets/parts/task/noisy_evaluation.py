@@ -26,7 +26,7 @@ def noise_problems(e: Experiment, has_classes: bool, has_ids: bool) -> Iterator[
     if not accounts_for_statistics(e.local) or dict(e.local)["noise_multiplier"] == 0:
         yield Problem(
             f"task.noisy_counts takes its epsilon from DP-SGD, and local = {e.local._title} adds no noise",
-            "use local=fl.PrivateSGD()",
+            "set local to 'private_sgd'",
             "local task.noisy_counts",
             [] if dict(e.task).get("noisy_sites") else [{"task.noisy_counts": False}],
         )

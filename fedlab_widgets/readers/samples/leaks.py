@@ -9,6 +9,7 @@ from typing import Any
 
 import numpy as np
 
+from ...core.advice import advice
 from ..splits import hashes, repeated
 from .sample_table import SampleTable
 from .splitting import Splitting
@@ -55,9 +56,10 @@ def shared_id_notes(samples: SampleTable, splitting: Splitting) -> Iterator[str]
 
 
 def leak_note(sign: str, argument: str, value: Any = True) -> str:
+    fix = advice(argument, f"pass {argument}={value}, or {argument}=False if the samples are independent")
     return (
         f"{sign}, so samples that are held out at random resemble training samples and their metrics are too good; "
-        f"pass {argument}={value}, or {argument}=False if the samples are independent"
+        f"{fix}"
     )
 
 

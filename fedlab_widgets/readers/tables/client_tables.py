@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
+from ...core.advice import advice
 from ...core.errors import BadInput
 from ...core.identifiers import clean, in_order, spell
 from ...core.text import listed
@@ -113,7 +114,8 @@ def of_files(paths: Sequence[Path], files: Sequence[Source], test: Any = None) -
     train = [path for path in paths if path in found.train]
     if {"train"} < {splits.split_of(path.name)[0] for path in train} - {""}:
         raise BadInput(f"{listed([path.name for path in train[:6]])} look like training and test data, not like one "
-                       "table per client; give the test file as test=, or name the clients: {client name: path}")
+                       "table per client; " + advice("test", "give the test file as test=, or name the clients: "
+                                                            "{client name: path}"))
     names = client_names([PurePath(name) for name in _shortened(found, len(paths))] or train)
     return _sources(found, names, [entries[path] for path in train], entries)
 
@@ -194,8 +196,8 @@ def _refuse_parties(tables: Mapping[str, Table], outcome: Any) -> None:
             distinct, shared = (0.1, 0.0) if words_in(name) & NUMBERED else (0.9, 0.2)   # other names need more proof
             if all(c.astype(str).nunique() > distinct * len(c) for c in pair) and id_overlap(*pair) > shared:
                 raise BadInput(f"{labelled[0]} and {client} share IDs in column {name!r}, but {client} has no "
-                               f"{outcome!r}. To join their columns for vertical learning, pass join={name!r}; if "
-                               "they hold different samples, pass join=False")
+                               f"{outcome!r}. " + advice("join", "To join their columns for vertical learning, pass "
+                               f"join={name!r}; if they hold different samples, pass join=False"))
 
 
 def joined(tables: Mapping[str, Table]) -> Table:
@@ -264,9 +266,9 @@ def _aligned(tables: Mapping[str, Table]) -> dict[str, dict[Any, Any]]:
         by_position = form.get("names") and not form["header"]
         if known and (2 * len(shared) < min(len(columns), len(known)) or by_position and len(columns) != len(known)):
             raise BadInput(f"all client tables need the same columns, but {client} has {len(columns)} "
-                           f"({columns!r:.80}) and {first} has {len(known)} ({list(known)!r:.80}); if the tables "
-                           "describe the same samples, join them with join=<ID column>; otherwise rename the columns "
-                           "or leave that table out")
+                           f"({columns!r:.80}) and {first} has {len(known)} ({list(known)!r:.80}); "
+                           + advice("columns", "if the tables describe the same samples, join them with join=<ID "
+                                    "column>; otherwise rename the columns or leave that table out"))
         own[client] = {shared.get(i, column): column for i, column in enumerate(columns)}
         known |= {str(name): name for name in own[client]}
     return own
@@ -300,5 +302,5 @@ def tables_in(folder: Path, test: Any = None, as_earlier: bool = False) -> tuple
         skipped = [path.relative_to(folder).as_posix() for path in sorted(set(files) - set(chosen))]
         return chosen, [f"other files in the folder are not read: {splits.some(skipped)}"] if skipped else []
     raise BadInput(f"{str(folder)!r} cannot be opened as a table: it is a folder without tables. Give a CSV, Excel or "
-                   "Parquet file on the machine where this kernel runs, or a folder with one for each client. For "
-                   "images use fl.from_folder.")
+                   "Parquet file on the machine where this kernel runs, or a folder with one for each client. "
+                   + advice("images", "For images use fl.from_folder."))

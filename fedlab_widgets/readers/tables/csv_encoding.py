@@ -49,7 +49,7 @@ def as_utf8(raw: bytes, name: str, encoding: str | None = None, expected: str = 
     text = raw.decode("latin-1").translate(WINDOWS)
     odd = _word_at(text, next(re.finditer(r"[^\0-\x7f]", text)).start())
     return text.encode(), "cp1252", [f"{name} is not UTF-8 and was read as Windows-1252, so it contains {odd!r}; if "
-                                     "that is wrong, set encoding="]
+                                     "that is wrong, save it as UTF-8"]
 
 
 def _word_at(text: str, at: int) -> str:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NotRequired
 import numpy as np
 from typing_extensions import TypedDict  # pydantic checks those of `typing` from Python 3.12 on only
 
+from ...core.advice import advice
 from ...core.errors import BadInput
 from .table_schema import GAP, numbers
 
@@ -102,7 +103,7 @@ def kind_of(column: pd.Series) -> Kind:
         why = f"at most {MOST_VALUES} can become features" if len(held) > MOST_VALUES else "no value occurs twice"
         raise BadInput(f"column {name!r} has {len(held):,} distinct text values ({held[0]!r:.40}, …) in "
                        f"{len(column):,} rows, but {why}; exclude it if it is an ID, a name, a date as text or free "
-                       "text, or merge its values first. To learn from texts, use fl.from_texts")
+                       f"text, or merge its values first. To learn from texts, {advice('texts', 'use fl.from_texts')}")
     shown = held[1:] if len(held) == 2 else held   # of two the later one says it all
     if len(held) < 2:
         return Kind("text", useless=_empty(column))

@@ -53,8 +53,8 @@ def sheet_as_csv(source: Path | bytes, name: str, sheet: str | None = None,
     require_memory(CELL_BYTES * table.height * table.width,
                    f"{name} has {table.height:,} rows of {table.width:,} columns, and reading it",
                    "delete stray cells far from the table, or save the sheet as CSV")
-    notes = [f"the sheet {table.name!r} was read, and not {others}; to read another, put it first or name it with "
-             "sheet="] if others else []
+    notes = [f"the sheet {table.name!r} was read, and not {others}; to read another, put it first in the "
+             "workbook"] if others else []
     return _csv(_rows(table)), notes, [each for each in shown if each != table.name]
 
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from ...core.advice import advice
 from .. import splits
 from .cell_formats import is_text
 from .table import Table
@@ -38,7 +39,8 @@ def split_column(table: Table, taken: Collection[Any], test: Any,
             continue
         if not sure:
             if name != client:
-                doubts.append(f"column {name!r} does not define the test set; if it should, give test= a mask")
+                fix = advice("test", "give test= a mask")
+                doubts.append(f"column {name!r} does not define the test set; if it should, {fix}")
             continue
         named = named if validated is None else named.mask(validated)
         marks, notes = splits.marked(named.dropna().unique(), test)

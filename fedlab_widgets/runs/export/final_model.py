@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
+from ...core.advice import advice
 from ...core.errors import BadInput
 from ...core.events import Started
 from ...core.spec.guarantee import LOCAL_THRESHOLDS, PERSONALISED_MODELS
@@ -123,6 +124,6 @@ def _offsets(folder: RunFolder, checkpoint: str, e: Experiment, start: Started, 
     ids = [one["client"] for one in start.clients]
     alike = bool((each == each[0]).all())
     if not alike and client not in ids:
-        raise BadInput(f"client = {client}: each evaluation client has its own thresholds; choose one, as in "
-                       f"client={ids[0]}")
+        raise BadInput(f"client = {client}: each evaluation client has its own thresholds; "
+                       + advice("client", f"choose one, as in client={ids[0]}"))
     return each[0 if alike else ids.index(client)].view(len(start.groups), -1).clone()

@@ -12,6 +12,7 @@ from functools import partial
 from importlib import import_module
 from pathlib import Path
 
+from ...core.advice import advice
 from ...core.errors import BadInput
 from ...experiments.reading_code import reading_of
 from ...parts.task import arrays
@@ -47,10 +48,8 @@ def _reread(task: arrays.Arrays, folder: Path) -> None:
                 return
     except (BadInput, TypeError) as error:  # a spec may name arguments that the reader lacks
         why = f"cannot be read as when this run began ({error})"
-    raise BadInput(
-        f"task = {task.title!r}: {reading.source} {why}; restore the original, or call {task.made_by} on a copy of it "
-        "first"
-    )
+    fix = advice("data", f"call {task.made_by} on a copy of it first")
+    raise BadInput(f"task = {task.title!r}: {reading.source} {why}; restore the original, or {fix}")
 
 
 def _recorded(folder: Path) -> dict[str, Path]:

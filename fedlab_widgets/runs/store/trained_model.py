@@ -9,6 +9,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from ...core.advice import advice
 from ...core.errors import BadInput
 from ...core.events import Event
 from ...core.layout import Layout, converted, named_tensors
@@ -99,13 +100,14 @@ def _with_data(plan: Plan, state: RunState, client: int | None) -> nn.Module:
     if client is not None and world.pooled_panel is not None:   # they all use the one model
         client = 0
     if client is None and plan.architectures:
-        raise BadInput("this run has no global model, but one for each architecture; choose a client, as in client=0")
+        raise BadInput("this run has no global model, but one for each architecture; "
+                       + advice("client", "choose a client, as in client=0"))
     local_statistics = plan.local_buffers.width and not e.distribute.keeps_models
     local_layers = world.layout.columns(e.distribute.kept(world.layout)).width or not e.local.has_global_model
     if client is None and (local_layers or local_statistics):
         if len(world.eligible) > 1:
-            raise BadInput("every client of this run has local layers, so there is no global model; choose a client, "
-                           f"as in client={world.eligible[0]}")
+            raise BadInput("every client of this run has local layers, so there is no global model; "
+                           + advice("client", f"choose a client, as in client={world.eligible[0]}"))
         client = world.eligible[0]
     if client is not None and not have_trained(plan, state, torch.tensor([client])).all():
         raise BadInput(f"client = {client} has a personalised model but never participated, so it is untrained; choose "

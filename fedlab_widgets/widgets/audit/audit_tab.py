@@ -98,10 +98,7 @@ class AuditTab(w.VBox):
         classes = [roles["outcome"], roles["prediction"], *(group for group in groups if group not in (bins or ()))]
         used, roles["client"], said = rows_to_audit(table.with_identifiers(classes, roles["client"]), **roles)
         _must_be_labels(table.frame[roles["prediction"]])
-        try:
-            told = audit(used, **roles, bins=bins, favourable=good, source=name)
-        except BadInput as error:
-            raise BadInput(_without_python(str(error))) from None
+        told = audit(used, **roles, bins=bins, favourable=good, source=name)
         if len(told.groups) > 2:
             self.status.say(SLOW)
         panel = WhatIf.of(told)
@@ -176,11 +173,6 @@ def _answers(column) -> list:
     except TypeError:   # lists and the like
         return []
     return held if len(held) <= guess_columns.MOST_LABELS else []
-
-
-def _without_python(text: str) -> str:
-    """An error of `audit` without its advice on `bins=`: where bins would help, the tab already offers them."""
-    return text.partition(", or bin a numeric column")[0]
 
 
 def _must_be_labels(column) -> None:

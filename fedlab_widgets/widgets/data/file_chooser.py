@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import ipywidgets as w
 
+from ...core.advice import advising
 from ...core.errors import BadInput
 from ...readers.tables import client_tables
 from ...readers.tables.client_tables import Source, Sources
@@ -18,6 +19,7 @@ from ...readers.tables.read_table import load_table
 from ...readers.tables.table import Table
 from ..kit.explain import explained
 from ..kit.field_types import NOTHING
+from ..state.settings.screen_advice import ON_SCREEN
 from . import data_html
 from .data_texts import NO_HEADER, WORDS
 from .upload import Upload
@@ -98,7 +100,8 @@ class Status(w.HTML):
     def guarded(self, job: Callable[[], None]) -> None:
         """Do the job; an error is said here, since on a thread nobody else would see it."""
         try:
-            job()
+            with advising(ON_SCREEN):
+                job()
         except BadInput as error:
             self.problem(str(error))
         except Exception as error:   # noqa: BLE001

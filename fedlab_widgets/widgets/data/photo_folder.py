@@ -10,6 +10,7 @@ from typing import Any
 
 import ipywidgets as w
 
+from ...core.advice import advising
 from ...core.errors import BadInput
 from ...parts.task.arrays import Arrays
 from ...parts.task.folder import from_folder
@@ -22,6 +23,7 @@ from ...readers.images.pictures import FolderReport
 from ...readers.report import as_sentence
 from ...readers.splits import some
 from ..kit.explain import explained
+from ..state.settings.screen_advice import ON_SCREEN
 from .data_texts import WORDS
 from .file_chooser import choice, chosen, offer, offer_splits
 
@@ -63,7 +65,8 @@ class PhotoFolder:
     def about(self) -> str:
         """What the present choices read, as HTML."""
         try:
-            sentences = self._about_rows() if self._choices else self._about_folders()
+            with advising(ON_SCREEN):
+                sentences = self._about_rows() if self._choices else self._about_folders()
         except BadInput as error:
             sentences = [f"{error}."]
         sentences.append("A pretrained model reads the images, and caches their features on this machine.")

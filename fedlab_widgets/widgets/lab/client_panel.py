@@ -9,9 +9,11 @@ import threading
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ...core.advice import advising
 from ...core.errors import BadInput
 from ...core.language import language, speaking, translate
 from ...core.threads import aside
+from ..state.settings.screen_advice import ON_SCREEN
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
@@ -112,6 +114,7 @@ class ClientPanel:
         return [score_section(request.run, request.client, self._baselines)]
 
 
+@advising(ON_SCREEN)
 def _or_problem(sections: Callable[[Request], list[dict[str, Any]]], request: Request) -> list[dict[str, Any]]:
     try:
         return sections(request)

@@ -7,8 +7,10 @@ from html import escape
 
 import ipywidgets as w
 
+from ...core.advice import advising
 from ...core.threads import aside, ending
 from ...experiments.experiment import Experiment
+from ..state.settings.screen_advice import ON_SCREEN
 
 SETTLE = 0.7    # seconds without a change before a forecast is measured
 SETTLED = 5.0   # the same after a run, whose panels are still being made
@@ -37,6 +39,7 @@ class ForecastLine(w.HTML):
             self.value = "<p><b>Forecast</b>: …</p>"
             aside(self._measure, e, settle)
 
+    @advising(ON_SCREEN)
     def _measure(self, e: Experiment, settle: float) -> None:
         if ending(settle) or e is not self._wanted or not self._idle() or self.comm is None:
             return

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import traitlets
 
+from ...core.advice import advising
 from ...core.errors import BadInput
 from ...core.language import language, speaking
 from ...core.machine import give_back
@@ -27,6 +28,7 @@ from .phase import Phase
 from .run_entry import RunEntry
 from .run_options import RunOptions
 from .settings.client_roles import client_count
+from .settings.screen_advice import ON_SCREEN
 from .settings.settings import Settings
 from .trainer import Trainer
 
@@ -160,7 +162,7 @@ class LabState(traitlets.HasTraits):
     @contextmanager
     def changing(self) -> Iterator[None]:
         """Hold the lock while changing the state, and derive the other traits afterwards."""
-        with self.mutex, speaking(self.language):
+        with self.mutex, speaking(self.language), advising(ON_SCREEN):
             self._depth += 1
             try:
                 if self._depth == 1:

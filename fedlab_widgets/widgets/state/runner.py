@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from ...core.activity import Activity, Loop, watching
+from ...core.advice import advising
 from ...core.errors import BadInput
 from ...core.events import Event, Failed, RoundEnded, Stopped
 from ...core.random.rng import generators_borrowed
@@ -35,6 +36,7 @@ from ...runs.store.replay import once
 from ...runs.store.run_folder import RunFolder
 from ...runs.store.run_list import find
 from .phase import AT_WORK, Phase
+from .settings.screen_advice import ON_SCREEN
 from .settings.trial import USUAL
 
 TICK = 0.02   # seconds between two looks at the flags while waiting
@@ -213,6 +215,7 @@ class Runner:
         if self._thread is not None:
             self._thread.join(timeout)
 
+    @advising(ON_SCREEN)
     def _work(self, opened: Callable[[], Opened | None]) -> None:
         try:
             if (made := opened()) is None:

@@ -185,7 +185,7 @@ def test_a_regression_reports_its_own_metric(refused):
 
 
 @pytest.mark.parametrize("changes, words", [
-    ({"aggregate": "median"}, "fl.Mean()"), ({"aggregate.denominator": "expected"}, "fl.Mean()"),
+    ({"aggregate": "median"}, "'mean'"), ({"aggregate.denominator": "expected"}, "'mean'"),
     ({"encode": "top_k"}, "encode to 'Uncompressed'"), ({"encode": "secure_aggregation"}, "SecureAggregation"),
     ({"distribute": "local_layers"}, "'broadcast'"), ({"privatise": "local_dp"}, "remove privatise"),
     ({"local.widths": (1, 50)}, "local.widths"), ({"local.widths": [i / 40 for i in range(1, 41)]}, "at most 32")])

@@ -154,8 +154,8 @@ def test_the_sheet_with_a_table_and_which_one():
     raw = xlsx(Old=CODES, About=remark, People=PEOPLE, Codes=CODES, hidden=["Old"])
     frame = read_table(raw, "people.xlsx")
     assert list(frame.columns) == ["name", "age"]
-    assert frame.attrs["notes"] == ["the sheet 'People' was read, and not 'Codes'; to read another, put it first or "
-                                    "name it with sheet="]
+    assert frame.attrs["notes"] == ["the sheet 'People' was read, and not 'Codes'; to read another, put it first in "
+                                    "the workbook"]
     assert read_table(raw, "people.xlsx", sheet="Old").what.tolist() == ["female"]
     with pytest.raises(fl.BadInput, match="sheet = 'people' is not in people.xlsx; its sheets are Old, About, People"):
         read_table(raw, "people.xlsx", sheet="people")

@@ -12,7 +12,9 @@ from fedlab_widgets.readers.tables.frame_columns import values_of
 from fedlab_widgets.widgets.data import data_html, guess_columns
 from fedlab_widgets.widgets.data.own_data import YourFile
 from fedlab_widgets.widgets.kit.field_types import NOTHING
+from fedlab_widgets.widgets.state.settings.partition_preview import preview_of
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
+from fedlab_widgets.widgets.state.settings.trial import tried
 from tests.widgets.data.test_client_files import upload
 
 from ..form.driving import form_of
@@ -63,6 +65,23 @@ def test_a_file_is_shown_and_its_other_columns_are_guessed(panel):
     assert "hospital f m all A 30 0 30 B 10 10 20 C 0 10 10 all 40 20 60" in counts
     assert "sex no yes all f 20 20 40 m 10 10 20 all 30 30 60" in counts
     assert "Fewer than 20 rows: client C (10)." in counts and "Fewer than 20 rows: group" not in counts
+
+
+def test_advice_names_the_panels_controls_and_pythons_names_arguments(panel):
+    frame = PEOPLE.drop(columns=["patient_id", "note"]).assign(year=range(60), name=[f"Ann B{i}" for i in range(60)])
+    sent(panel, "people.csv", frame.to_csv(index=False).encode())
+    advice = text(panel.counts)
+    assert "=" not in advice and panel.split.description in advice and "Exclude" in advice
+    with pytest.warns(UserWarning, match="include=.*split_by_time="):
+        fl.from_frame(frame, "readmitted")
+
+
+def test_a_refused_choice_and_missing_data_name_their_menus():
+    _, why = tried(fl.recipe("dp-fedavg"), {"net": "different_nets"}, {})
+    assert why.endswith("change Privacy")
+    task = fl.from_frame(PEOPLE[["age", "readmitted"]], "readmitted").model_copy(update={"sha256": "0" * 64})
+    _, why = preview_of(fl.Experiment(task=task, partition=fl.IID(clients=2)))
+    assert "Dataset" in why and "fl." not in why
 
 
 def test_use_gives_a_task_and_natural_clients(panel, used):

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from ....core.activity import Activity, watching
+from ....core.advice import advising
 from ....core.errors import BadInput
 from ....core.language import language, speaking
 from ....core.threads import aside, ending
 from ....core.types import Interrupted, Stop
 from ....engine.forecast import forecast
 from ..phase import AT_WORK
+from ..settings.screen_advice import ON_SCREEN
 from .curve_sweep import CurveSweep
 
 POLL = 0.05
@@ -67,6 +69,7 @@ class Training:
     def _should_stop(self) -> bool:
         return self._is_stopped or ending(0)
 
+    @advising(ON_SCREEN)
     def _work(self, previous: Training | None, spoken: str) -> None:
         if previous:
             previous._thread.join()

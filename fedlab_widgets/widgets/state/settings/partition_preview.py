@@ -11,6 +11,7 @@ from textwrap import shorten
 import torch
 from torch import Tensor
 
+from ....core.advice import advising
 from ....core.federation import Federation, described
 from ....core.random import seeds
 from ....core.random.rng import seeded
@@ -25,6 +26,7 @@ from ....experiments.experiment import Experiment
 from ....parts.partition.by_group import ByGroup
 from ....parts.partition.natural import client_names
 from .main_controls import Control, controls, parameter_control
+from .screen_advice import ON_SCREEN
 
 
 @dataclass(frozen=True)
@@ -125,6 +127,7 @@ def apart(mix: Tensor, copies: Tensor | int = 1) -> Tensor:
     return ((entropy[0] - (entropy[1] + entropy[2]) / 2) / math.log(2)).clamp(0, 1)
 
 
+@advising(ON_SCREEN)
 def preview_of(e: Experiment) -> tuple[Preview | None, str]:
     """The preview and "", or None and why the data cannot be partitioned."""
     try:

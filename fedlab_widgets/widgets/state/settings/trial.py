@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from ....core.advice import advising
 from ....core.errors import BadInput
 from ....core.spec.part import Part
 from ....core.spec.problem import Problem, problems_of
@@ -14,6 +15,7 @@ from ....experiments.methods.identity import USUAL as USUAL
 from ....experiments.paths import has_path, value_at
 from ....experiments.supplied import supplied_in
 from .language_model import following
+from .screen_advice import ON_SCREEN
 
 # The slots that say how clients train and what the server does, in the order of a round.
 TRAINING = (
@@ -32,6 +34,7 @@ DATA = ("task", "partition", "rounds")  # what a part brings that works on one k
 Changes = dict[str, Any]  # values by dotted path
 
 
+@advising(ON_SCREEN)
 def tried(e: Experiment, changes: Changes, fixed: Mapping[str, Any]) -> tuple[Experiment | None, str]:
     """The experiment with the changes and "", or None and the reason. The `fixed` values override the changes."""
     try:

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 import torch
 
+from ....core.advice import advising
 from ....core.errors import BadInput
 from ....core.spec.part import parts_in, paths_in
 from ....core.spec.problem import Problem
@@ -20,6 +21,7 @@ from ....experiments.paths import owner_at, value_at, within
 from ....parts.net.base import Net
 from ....parts.task.benchmarks.downloadable import Downloadable
 from .main_controls import controls
+from .screen_advice import ON_SCREEN
 from .trial import USUAL
 
 ORDINARY_EPSILON = 0.1, 10.0   # a target in this range can always be met, so its noise need not be calibrated
@@ -83,6 +85,7 @@ def _pretrains(e: Experiment) -> bool:
     return implements(e.net, "warm")
 
 
+@advising(ON_SCREEN)
 def _examine(e: Experiment, changes: dict[str, Any], warm: bool) -> Verdict:
     try:
         memory = is_light(e) and not torch.cuda.is_available()
