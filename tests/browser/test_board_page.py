@@ -185,8 +185,8 @@ def test_the_page_shows_the_clauses_that_it_is_sent_for_its_reference(page):
     found = {"rounds": (2, 2), "sentences": {"parity": (clauses, ["Why."])}, "arrows": {}}
     kernel(page, "begin('First'); grow(1, 2); end(); begin('Second'); grow(1, 2); own = board.runs()[0]; "
                  f"board.show_findings(own, [dict({found}, against=own.against)]); end()")
-    said = page.locator(".flb-against", has_text="up; down; <i>; open. Why.")
-    assert "“First” in round 2" in said.inner_text()
+    said = page.locator(".flb-against", has_text="up, down, <i>, open. Why.")
+    assert "“First”" in said.inner_text()
     assert said.locator("b").evaluate_all("all => all.map(b => b.dataset.good ?? null)") == ["true", "false", None]
     kernel(page, "own.change(against=0); board.show(own); board.flush()")
     said.wait_for(state="detached")

@@ -45,7 +45,7 @@ def test_an_example_runs_after_its_baseline_and_says_what_to_look_at(cell):
     assert stage["x"] + stage["width"] < side["x"] and stage["y"] == side["y"] <= plots["y"] - side["height"]
     assert point["y"] + point["height"] <= window["y"] + window["height"]
     page.example("What if clients are non-IID?")
-    assert "Against “IID clients" in page.page.locator(".flb-against").inner_text()
+    assert "IID clients" in page.page.locator("[data-card=convergence] .flb-legend").inner_text()
     assert page.page.locator("[data-card=disparity]").get_attribute("data-plot") == "clients"
     page.page.locator(".fl-side").wait_for(state="detached")
 

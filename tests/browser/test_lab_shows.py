@@ -70,7 +70,6 @@ def test_the_run_before_stays_in_the_plots_and_the_difference_is_said(cell):
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done' && b.dataset.n === '6' && b.dataset.others === ''", 120)
     first = float(page.kernel("print(lab.run.history.accuracy.iloc[-1])"))
-    name = page.page.locator(".flb-name").inner_text()
     page.kernel("lab.form.settings.load(lab.experiment.changed(**{'local.lr': 0.0005}))")
     page.page.locator(".flb-old .flb-text", has_text="Settings changed").wait_for()
     assert page.page.locator("[data-card=convergence]").evaluate("card => getComputedStyle(card).opacity") == "0.5"
@@ -81,9 +80,8 @@ def test_the_run_before_stays_in_the_plots_and_the_difference_is_said(cell):
     assert second < first - 0.01
     said = page.page.locator(".flb-against").inner_text()
     print(f"accuracy {first:.4f}, then {second:.4f}; the lab says: {said!r}")
-    assert said.startswith(f"Learning rate: 0.1 → 0.0005. Against “{name}” in round 6, on one seed: ")
-    assert f"accuracy fell from {first:.1%} to {second:.1%}" in said
-    assert name in page.page.locator("[data-card=convergence] .flb-legend").inner_text()
+    assert said.startswith("Learning rate 0.0005: ") and f"accuracy fell by {100 * (first - second):.1f} points" in said
+    assert "Learning rate 0.1" in page.page.locator("[data-card=convergence] .flb-legend").inner_text()
 
 
 def test_a_run_that_fails_says_why_in_words(cell):

@@ -20,7 +20,7 @@ expect = pytest.importorskip("playwright.sync_api").expect
 expect.set_options(timeout=120_000)
 pytestmark = [pytest.mark.browser, pytest.mark.slow]
 # The choices before each run, its name, and its reference.
-SIX = [({}, "FedAvg", None), ({"Partition": "Dirichlet"}, "Dirichlet", "FedAvg"),
+SIX = [({}, "FedAvg", None), ({"Partition": "Dirichlet"}, "Dirichlet", "By group"),
        ({"Fairness": "Reweighing"}, "Reweighing, Dirichlet", "Dirichlet"),
        ({"Fairness": "None", "Privacy": "DP-SGD"}, "DP-SGD, Dirichlet", "Dirichlet"),
        ({"Privacy": "None", "Attack": "Sign flipping"}, "Sign flipping, Dirichlet", "Dirichlet"),
@@ -109,8 +109,8 @@ def test_six_runs_in_a_row(lab):
         if reference is None:
             continue
         expect(find("[data-card=convergence] [data-run]")).to_have_text([re.compile(f"{reference}$")])
-        menu, entry = [*choices.items()][-1]
-        expect(find(".flb-against")).to_contain_text(re.compile(f"^{menu}: .* → {entry}.*“{reference}”"))
+        entry = [*choices.values()][-1]
+        expect(find(".flb-against")).to_contain_text(re.compile(f"^{entry}"))
         if entry == "Reweighing":
             expect(find(".flb-results select")).to_have_value("gap")
             expect(find(".flb-against [data-good=true]")).to_contain_text("gap")
@@ -124,10 +124,12 @@ def test_six_runs_in_a_row(lab):
     assert min(box.bounding_box()["width"] for box in find(".flb-plots .u-over").all()) > 330
 
     find(".flb-slider").fill("3")
-    expect(find(".flb-against")).to_contain_text("round 3,")
+    page.until_in_kernel("lab.board.runs()[0].findings[0]['rounds'] == (3, 3)")
+    page.settle()
     check_stage(page, 3)
-    page.other_runs("Compare with", "FedAvg")
-    expect(find(".flb-against")).to_contain_text("“FedAvg”")
+    first = page.kernel("print(lab._state.history.runs[0].name)").strip()
+    page.other_runs("Compare with", first)
+    expect(find(".flb-against")).to_contain_text(f"“{first}”")
     check_stage(page, 3, same_clients=False)
     find(".flb-slider").fill("6")
     page.other_runs("Compare with", "all recent runs")
@@ -183,7 +185,7 @@ def test_lessons_have_the_same_lab(lab, lesson, control, value):
     page.set(control, value)
     train(page)
     check_screen(page)
-    assert not page.page.locator(".fedlab-drawer").count() and "→" in page.page.locator(".flb-against").inner_text()
+    assert not page.page.locator(".fedlab-drawer").count() and str(value) in page.page.locator(".flb-against").inner_text()
 
 
 def test_the_what_if_panel_of_lesson_11_is_readable(cell):

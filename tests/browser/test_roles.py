@@ -110,9 +110,9 @@ def test_a_researcher_compares_names_opens_and_deletes_runs(lab):
     end = page.kernel("print(f'{100 * lab.run.history.accuracy.iloc[-1]:.1f}'); "
                       "lab.form.settings.submit({'rounds': 2})").strip()
     run(page)
-    expect(find(".flb-against")).to_contain_text("Rounds: 6 → 2. In round 2, against “FedAvg” in round 6")
+    expect(find(".flb-against")).to_contain_text("2 rounds, round 2 against round 6")
     page.open_page("Runs")
-    expect(names).to_have_text(["2 rounds", "FedAvg"])
+    expect(names).to_have_text(["2 rounds", "6 rounds"])
     ticks.last.click()
     page.button("Rename").click()
     page.page.get_by_label("New name").fill("the long one")

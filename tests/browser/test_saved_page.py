@@ -1,6 +1,8 @@
 """A saved page, opened from its file without a kernel or a network; and the lab's buttons that save one."""
 
 
+import re
+
 import numpy as np
 import pandas as pd
 import pytest
@@ -77,6 +79,12 @@ def accuracy(results, aggregate, attack, seed=0):
     return 100 * results.data.set_index(["aggregate", "attack", "seed"]).accuracy[aggregate, attack, seed]
 
 
+def change(before, after):
+    """How the sentence states it. One that is too small to tell has no size."""
+    return re.compile(rf"accuracy (rose|fell) by {abs(after - before):.1f} points" + "|in accuracy|accuracy hardly" * (
+        abs(after - before) <= 0.5))
+
+
 def test_the_menus_show_each_run_and_the_grey_line_follows(opened, results, file):
     saved = opened(file)
     for attack, seed in (("Flip", 0), ("None", 0), ("Flip", 1)):
@@ -84,11 +92,11 @@ def test_the_menus_show_each_run_and_the_grey_line_follows(opened, results, file
         saved.choose("Random seed", str(seed))
         own, other = (accuracy(results, rule, attack, seed) for rule in ("Median", "Mean"))
         assert saved.value() == f"{own:.1f}%"
-        expect(saved.page.locator(".flb-against")).to_contain_text(f"{other:.1f}% to {own:.1f}%")
+        expect(saved.page.locator(".flb-against")).to_contain_text(change(other, own))
         expect(saved.board).to_have_attribute("data-others", "6")
     saved.choose("Compare with", "Aggregator: Mean, Attack: None, Random seed: 0")
     own, other = accuracy(results, "Median", "Flip", 1), accuracy(results, "Mean", "None")
-    expect(saved.page.locator(".flb-against")).to_contain_text(f"{other:.1f}% to {own:.1f}%")
+    expect(saved.page.locator(".flb-against")).to_contain_text(change(other, own))
     saved.choose("Compare with", "Nothing")
     expect(saved.board).to_have_attribute("data-others", "")
     assert saved.page.locator(".flb-advice button:visible").count() == 0

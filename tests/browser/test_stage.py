@@ -192,20 +192,19 @@ def test_a_run_chip_is_selected_renamed_and_removed(page):
     find = open_lab(page)
     first = train(page)
     names = find(".flb-name")
-    first_name = names.inner_text()
     page.set("Rounds", 3)
     train(page)
-    expect(find(".flb-against")).to_contain_text(first[-1])   # runs that differ in their rounds: at their ends
+    expect(find(".flb-against")).to_contain_text("round 3 against round 6")   # runs that differ in their rounds: at their ends
     names.click()
     find(".flb-chip input").fill(MARKUP)
     page.page.keyboard.press("Enter")
     expect(names).to_have_text(MARKUP)
     page.kernel("second = lab.run.path")
-    page.other_runs("Show", first_name)
+    page.other_runs("Show", "6 rounds")
     page.wait_for("b.dataset.n === '6' && b.dataset.others === '3'")
     expect(find("[data-card=convergence] .flb-value strong")).to_have_text(first[-1])
     expect(find("[data-key=rounds] input")).to_have_value("6")
-    expect(find(".flb-against")).to_contain_text(MARKUP)
+    expect(find("[data-card=convergence] .flb-legend")).to_contain_text(MARKUP[:10])
     assert not find(".fedlab-lab img").count() and page.page.evaluate("window.ran") is None
     names.press("Delete")
     expect(names).to_have_text(MARKUP)

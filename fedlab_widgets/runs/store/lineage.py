@@ -11,6 +11,7 @@ from ...core.language import translate, translate_label
 from ...core.spec.part import Part
 from ...experiments.experiment import Experiment
 from ...experiments.labels import part_label, path_label
+from ...experiments.labels.setting_texts import setting_text
 from ...experiments.paths import differences, shown_at
 from ...experiments.supplied import is_supplied
 from ...stored.migration import migrated_path
@@ -57,6 +58,9 @@ def marker(point: Branched, e: Experiment) -> str:
     """A short label for the changes of a branch, in the words of the lab's menus."""
     changes = {migrated_path(path): new for path, new in point.changes.items()}
     said = [f"{translate_label(path_label(e, path))}: {translate_label(new)}" for path, new in changes.items()]
+    included = dict(e.schedule).get("clients")
+    if changes.get("schedule.clients") == _text(included):   # unless a later branch has changed them again
+        said[[*changes].index("schedule.clients")] = setting_text("schedule.clients", "", included, e.stated_clients)
     return shorten(", ".join(said) or translate("no change"), LONGEST, placeholder="…")
 
 

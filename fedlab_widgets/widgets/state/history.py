@@ -165,7 +165,7 @@ class History:
                 twin.label = ""
             for twin in twins:
                 self._name(twin, name)
-                if _about(twin.path).label:  # the folder of a run that was only opened stays as it is
+                if _about(twin.path).label not in ("", twin.label):  # a run that was only opened has none
                     self.store_label(twin)
 
     def read_titles(self) -> None:

@@ -20,8 +20,9 @@ from fedlab_widgets.widgets.state.settings.settings import Settings
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 
-AGE, BMI, SEX = np.random.default_rng(0).normal(size=(3, 600))
-TABLE = pd.DataFrame({"age": AGE, "bmi": BMI, "sex": SEX > 0, "ill": AGE + 2 * BMI + 2 * np.sign(SEX) > 0})
+AGE, NOISE, SEX = np.random.default_rng(0).normal(size=(3, 1500))
+BMI = NOISE + np.sign(SEX)
+TABLE = pd.DataFrame({"age": AGE, "bmi": BMI, "sex": SEX > 0, "ill": AGE + 2 * BMI > 0})
 
 
 def task(**arguments):

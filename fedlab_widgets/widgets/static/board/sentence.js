@@ -26,12 +26,13 @@ function makeSentence(model, st, env) {
     const { name, place, relation: { text: change, cause } } = env.view.rival.run, [theirs, round] = found.rounds;
     const shown = env.round ?? env.view.now.round.at(-1), isCatchingUp = st.say.state === "running" && env.view.rival.round.at(-1) >= shown;
     // The runs' names and the slider stand beside it, so the reference and the round are named only if they may surprise.
-    const heading = [change || translate("The same settings")];
-    if (place === env.controls().pinned) heading.push(translate("against the pinned “{name}”", { name }));
-    if (theirs !== round) heading.push(translate("round {round} against round {theirs}", { round, theirs }));
-    else if (round && round < shown && !isCatchingUp) heading.push(translate("in round {round}", { round }));
+    const heading = [change || translate("Against “{name}”", { name })];
+    if (change && place === env.controls().pinned) heading.push(translate("against the pinned “{name}”", { name }));
+    const isJudged = clauses.some(([metric]) => metric);
+    if (isJudged && theirs !== round) heading.push(translate("round {round} against round {theirs}", { round, theirs }));
+    else if (isJudged && round < shown && !isCatchingUp) heading.push(translate("in round {round}", { round }));
     const parts = clauses.map(([, text, isFinding, good]) => (isFinding ? { text, good } : text));
-    const ending = [clauses.some(([metric]) => metric) ? ` (${translate("one seed")}).` : ".", ...reasons, cause].filter(Boolean).join(" ");
+    const ending = [isJudged ? ` (${translate("one seed")}).` : ".", ...reasons, cause].filter(Boolean).join(" ");
     return [[`${heading.join(", ")}: `, ...parts.flatMap((part, n) => (n ? [", ", part] : [part])), ending], parts.some((part) => part.text)];
   }
   function draw() {
