@@ -110,7 +110,7 @@ class BoardControls:
                 "roles": not self._is_lesson,
                 "locked": state.settings.is_locked,
                 "baselines": [(translate(label), key) for key, label in baselines.items()],
-                "baseline": state.options.baseline,
+                "baseline": "" if state.trainer.is_on_baseline else state.options.baseline,  # it is no longer planned
                 "pinned": history.pinned.place if history.pinned else 0,
                 "earlier": [
                     (each.place, each.name, not own or data(each.experiment) != data(own.experiment)) for each in others

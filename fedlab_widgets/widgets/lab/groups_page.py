@@ -21,7 +21,6 @@ from ..disparity.slice_finder import SliceFinder
 from ..disparity.what_if import WhatIf
 from ..kit.closing import close_all
 from ..kit.field_texts import brief
-from ..state.run_names import name_alone
 
 _REVEALED: dict[Task, str] = {}   # task -> the sentence on its withheld attribute
 
@@ -37,13 +36,14 @@ class GroupsPage(w.VBox):
         self.told: Run | None = None
         self.slices: SliceFinder | None = None
         self._panel: WhatIf | None = None
+        self._heading = w.HTML()
         super().__init__([w.HTML("<p>Start a run to see its fairness report.</p>")])
 
-    def show(self, run: Run, name: str = "") -> None:
-        """Read the last counts of the run that has this name in the lab; where there is nothing to compare, say why."""
+    def show(self, run: Run) -> None:
+        """Read the run's last counts; where there is nothing to compare, say why."""
         self.told, old, self.children = run, self.children, []
         self._panel = None
-        close_all(old)
+        close_all([child for child in old if child is not self._heading])
         self.slices = SliceFinder(partial(slices_in_steps, run))
         try:
             panel = WhatIf.of(run, on_train=self.on_train)
@@ -52,13 +52,16 @@ class GroupsPage(w.VBox):
                              self.slices]
             return
         revealed = w.HTML()
-        about = f"Run “{name or name_alone(run.experiment)}” on {brief(run.experiment.task)}."
         self._panel = panel
         self._follow()
         panel.criterion.observe(lambda change: self.set_trait("criterion", change.new), "value")
         panel.report.children = (*panel.report.children, revealed)
-        self.children = [w.HTML(f"<p>{escape(about)}</p>"), panel, self.slices, *pictures(run)]
+        self.children = [self._heading, panel, self.slices, *pictures(run)]
         aside(self._reveal, run.experiment.task, revealed)
+
+    def entitle(self, name: str, task: Task) -> None:
+        """Say which run it shows, by its name in the lab."""
+        self._heading.value = f"<p>{escape(f'Run “{name}” on {brief(task)}.')}</p>"
 
     @traitlets.observe("criterion")
     def _follow(self, _: object = None) -> None:

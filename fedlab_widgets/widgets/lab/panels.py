@@ -17,6 +17,7 @@ from ..kit.pages import Pages
 from ..state import actions
 from ..state.event_cursor import EventCursor
 from ..state.lab_state import LabState
+from ..state.run_names import name_alone
 from .shared_runs import shared_runs
 
 if TYPE_CHECKING:
@@ -77,8 +78,15 @@ class Panels:
 
         page = GroupsPage(lambda partition: actions.start_with(self._state, {"partition": partition}))
         traitlets.link((self._state, "criterion"), (page, "criterion"))
-        self._follow_run(lambda run: page.show(run, self._state.history.names().get(run.path.resolve(), "")))
+        self._follow_run(page.show)
+        self._state.observe(lambda _: self._entitle(page), ["changes", "run"])
+        self._entitle(page)
         return page
+
+    def _entitle(self, page: GroupsPage) -> None:
+        if run := self._state.run:
+            entry = self._state.selected_run
+            page.entitle(entry.name if entry else name_alone(run.experiment), run.experiment.task)
 
     @cached_property
     def keep(self) -> Keep:

@@ -151,7 +151,8 @@ def test_a_pin_outlasts_runs_and_opening_a_run_writes_nothing(screen, tmp_path):
     before = {path: path.read_bytes() for path in stored.path.iterdir()}
     s.lab.open_run(stored)
     asyncio.run(s.lab.wait(60))
-    assert board.runs()[0].name == "Random seed 4"
+    assert board.runs()[0].name == s.lab.recorded.table["rows"][0]["name"] == "Random seed 4"
+    assert "“Random seed 4”" in s.lab.groups._heading.value
     assert {path: path.read_bytes() for path in stored.path.iterdir()} == before
 
 

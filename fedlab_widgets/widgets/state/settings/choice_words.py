@@ -63,7 +63,8 @@ def slot_words(former: Experiment, e: Experiment, slot: str) -> str:
     for path, value in differences(getattr(former, slot), getattr(e, slot), slot):
         holder, _, field = path.rpartition(".")
         owner = type(value_at(e, holder)) if holder else Experiment
-        if field not in hidden_fields(owner):
+        is_emptied_holder = value is None and field == getattr(owner, "holds_setting", "")
+        if field not in hidden_fields(owner) and not is_emptied_holder:
             texts.append(_setting(e, Change(path, None, shown(value, owner, field), owner)).text)
         for kept in KEPT.get(path, ()):  # a new part usually takes them over
             if (number := dict(value).get(kept)) not in (None, dict(getattr(former, slot)).get(kept)):
