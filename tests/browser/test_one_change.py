@@ -185,7 +185,8 @@ def test_lessons_have_the_same_lab(lab, lesson, control, value):
     page.set(control, value)
     train(page)
     check_screen(page)
-    assert not page.page.locator(".fedlab-drawer").count() and str(value) in page.page.locator(".flb-against").inner_text()
+    assert not page.page.locator(".fedlab-drawer").count()
+    assert str(value) in page.page.locator(".flb-against").inner_text()
 
 
 def test_the_what_if_panel_of_lesson_11_is_readable(cell):

@@ -194,7 +194,7 @@ def test_a_run_chip_is_selected_renamed_and_removed(page):
     names = find(".flb-name")
     page.set("Rounds", 3)
     train(page)
-    expect(find(".flb-against")).to_contain_text("round 3 against round 6")   # runs that differ in their rounds: at their ends
+    expect(find(".flb-against")).to_contain_text("round 3 against round 6")   # at their ends
     names.click()
     find(".flb-chip input").fill(MARKUP)
     page.page.keyboard.press("Enter")

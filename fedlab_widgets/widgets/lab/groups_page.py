@@ -43,7 +43,7 @@ class GroupsPage(w.VBox):
         """Read the run's last counts; where there is nothing to compare, say why."""
         self.told, old, self.children = run, self.children, []
         self._panel = None
-        close_all([child for child in old if child is not self._heading])
+        close_all(old, keep=self._heading)
         self.slices = SliceFinder(partial(slices_in_steps, run))
         try:
             panel = WhatIf.of(run, on_train=self.on_train)

@@ -11,6 +11,7 @@ from ....core.spec.problem import Problem
 from ....experiments.changes import OMITTED
 from ....experiments.conflicts import resolutions
 from ....experiments.experiment import Experiment
+from ....experiments.labels import path_label
 from ....experiments.methods.algorithm import label_of
 from ....experiments.methods.choices import own_slots
 from ....experiments.methods.swap import separate
