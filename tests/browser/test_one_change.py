@@ -92,7 +92,7 @@ def check_stage(page, round, same_clients=True):
 def test_six_runs_in_a_row(lab):
     page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=6), out='runs-six')\nlab")
     find = page.page.locator
-    for number, (choices, name, reference) in enumerate(SIX, 1):
+    for choices, name, reference in SIX:
         for menu, entry in choices.items():
             page.set(menu, entry)
         if find(".fls-more").get_attribute("aria-expanded") == "true":
@@ -146,7 +146,7 @@ def test_the_tenth_run_has_the_controls_and_the_words_of_the_third(lab):
         train(page)
         page.settle()
         counts.append(page.page.locator(".fedlab-lab").evaluate(FULLNESS))
-    # The reference adds its menu, and its name to the plot. From the third run on, that name has the same number of words.
+    # The reference adds its menu and its name. From the third run on, that name has the same number of words.
     _, _, (third_controls, third_words), *_, (controls, words) = counts
     assert controls == third_controls and words <= third_words, counts
 

@@ -93,6 +93,7 @@ class PlottedRun:
     metric: PrimaryMetric = PrimaryMetric()
     headline: Headline | None = None
     claim: str = ""  # the metric of a demonstration's claim, which leads in place of `headline`
+    acts_at_end: bool = False  # whether its mitigation acts only after the last round
     rows: dict[int, dict] = field(default_factory=dict)
     packed: dict[int, np.ndarray] = field(default_factory=dict)
     events: list[Event] = field(default_factory=list)  # its start, branch points and evaluations
@@ -143,6 +144,7 @@ class PlottedRun:
             metric=metric,
             decomposes=any(isinstance(part, Decomposition) for part in e.evaluate.readings),
             headline=headline_of(e, [start]),
+            acts_at_end=any(part.post_processes for part in e.fairness),
             scenes=Scenes(e),
             results=ClientResults(e, start),
         )
@@ -228,14 +230,14 @@ class PlottedRun:
             delta=numerals(f"{guarantee.delta:.2g}").replace("e-0", "e-"),
             unit=translate(guarantee.unit),
         )
-        terms = translate("per {unit}", unit=translate(guarantee.unit)) + caveats
-        self.remarks["spent"] = f"ε = {numerals(epsilon_text(guarantee.epsilon))}", terms
+        terms = translate("per {unit}", unit=translate(guarantee.unit))
         if epsilon_of_peer := guarantee.epsilon_against.get(OTHER_CLIENT):
-            text = translate(
-                "{guarantee}; ε = {epsilon} against another client",
-                guarantee=text,
-                epsilon=numerals(epsilon_text(epsilon_of_peer)),
+            of_peer = numerals(epsilon_text(epsilon_of_peer))
+            text, terms = (
+                translate("{guarantee}; ε = {epsilon} against another client", guarantee=each, epsilon=of_peer)
+                for each in (text, terms)
             )
+        self.remarks["spent"] = f"ε = {numerals(epsilon_text(guarantee.epsilon))}", terms + caveats
         return text + caveats
 
     def add(self, row: Mapping[str, Any]) -> None:
@@ -310,7 +312,7 @@ class PlottedRun:
             "against": self.against,
             "relation": self.relation._asdict(),
             "headlines": self.headlines,
-            "acts_at_end": self.made is not None and any(part.post_processes for part in self.made.fairness),
+            "acts_at_end": self.acts_at_end,
             "predicts": self.lead.predicts,
             "view": self.lead.view,
             "criterion": self.criterion,

@@ -30,6 +30,7 @@ class RatesFeed:
             return
         self._question, self._counts = question, counts
         began = time.thread_time()
-        html = disparity_picture(own, board.round, own.criterion, reference, board.picture_width) if own.rows else ""
+        has_groups = own.rows and len(own.groups) > 1
+        html = has_groups and disparity_picture(own, board.round, own.criterion, reference, board.picture_width)
         board.rates = [{"run": own.place, "html": html}] if html else []
         self._due = time.monotonic() + (time.thread_time() - began) / SHARE

@@ -24,7 +24,8 @@ def saved_rates(runs: Sequence[PlottedRun], references: Sequence[Sequence[int]])
     return [
         [
             {"against": other, "round": round, "criterion": criterion, "html": html}
-            for criterion, *_ in run.criteria
+            for criterion in [key for key, *_ in run.criteria] or ["parity"]
+            if len(run.groups) > 1 and run.rows
             for other, round in _views(run, others[: 1 + further], earlier)
             if (html := disparity_picture(run, round, criterion, None if other is None else runs[other], WIDTH))
         ]

@@ -32,7 +32,7 @@ def test_the_lab_shows_perplexity_bytes_and_samples(tmp_path, monkeypatch):
     lab.start()
     run = asyncio.run(lab.wait())
     said = lab.board._status
-    assert said["headlines"][0][0] == "Perplexity" and "of full fine-tuning" in said["privacy"]
+    assert said["headlines"][0][0] == "Perplexity" and "of full fine-tuning" in said["upload"]
     assert said["headlines"][0][2].startswith("before training") and "before training" in run.methods_text()
     for shown in (lab.made.pictures.value, run._repr_html_()):
         assert "before training" in shown and "after round 2" in shown

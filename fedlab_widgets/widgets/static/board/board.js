@@ -46,14 +46,14 @@ function cards(st, env, model, fairness) {
     return low > high ? "–" : translate("{low} to {high}", { low: st.score(low), high: st.score(high) });
   };
   const gapAt = (run, i) => (recorded(env.view.now.apart) ? gapText(st, at(run.apart, i)) : spreadAt(run, i));
-  const spentAt = (run, i) => (known(at(run.epsilon, i)) ? `ε = ${significant(at(run.epsilon, i))}` : "");
   function spent() {
     const [value, terms] = st.say.spent ?? ["", st.say.privacy];
-    return [terms, env.cut === null ? value : spentAt(env.view.now, env.cut), "", st.say.privacy];
+    const soFar = env.cut === null ? null : at(env.view.now.epsilon, env.cut);
+    return [terms, known(soFar) ? `ε = ${significant(soFar)}` : value, "", st.say.privacy];
   }
   return [
     { key: "updates", plots: () => (env.inside ? [arrows, route] : []) },
-    { key: "privacy", title: translate("Privacy spent"), plots: () => offered(epsilon), tile: spent, was: spentAt, headline: spent,
+    { key: "privacy", title: translate("Privacy spent"), plots: () => offered(epsilon), tile: spent, headline: spent,
       rewound: (i) => ["", "", known(at(env.view.now.epsilon, i)) ? translate("ε = {epsilon} so far. At the end: {guarantee}",
         { epsilon: significant(at(env.view.now.epsilon, i)), guarantee: st.say.privacy }) : st.say.privacy] },
     { key: "convergence", place: 0, title: translate("Convergence"), plots: () => offered(metric, losses),
@@ -283,6 +283,7 @@ function render({ model, el }) {
   const late = requestAnimationFrame(() => {
     const output = root.closest(".jp-OutputArea-output");
     if (output) undo.push(guardKeys(output));
+    attached.observe(root.closest(".fedlab-screen") ?? root);   // All settings may open above the board
     recolour();
   });
   return () => {
