@@ -45,7 +45,7 @@ def test_an_example_runs_after_its_baseline_and_says_what_to_look_at(cell):
     assert stage["x"] + stage["width"] < side["x"] and side == pytest.approx(plots, abs=1)
     assert point["y"] + point["height"] <= window["y"] + window["height"]
     page.example("What if clients are non-IID?")
-    assert "IID" in page.page.locator(".flb-earlier > option").text_content()
+    assert "IID clients" in page.page.locator(".flb-earlier > option").text_content()
     assert page.picture("disparity").locator("[data-name='worst client']").text_content()
     page.page.locator(".fl-side").wait_for(state="detached")
 
