@@ -329,7 +329,7 @@ def grade(folder: Annotated[Path, typer.Argument(help="A folder with one folder 
           texts: Annotated[Path | None, typer.Option(help="Your own questions, to mark them again too.")] = None,
           depth: Annotated[int | None, typer.Option(help="The folder level with one entry per student.")] = None):
     """Print each student's points as CSV. Numbers and choices are marked again; code keeps its stored mark."""
-    from ..course.grading import collect
+    from ..course.hand_ins.collect import collect
     from ..drawing.spreadsheet import csv_text
 
     print(csv_text(collect(folder, depth=depth, texts=texts).points), end="")
@@ -416,10 +416,10 @@ def finish(folder: Path | None, work: Callable[[], Run]) -> None:
 def table_of(path: str, roles: dict[str, str]):
     """The task that a table makes. Raises BadInput where nobody says what is to be predicted."""
     from ..parts.task.frame import from_file
-    from ..readers.tables.read_table import read_table
+    from ..readers.tables.read_table import load_table
 
     if "outcome" not in roles:
-        there = ", ".join(map(str, list(read_table(path).columns)[:12]))
+        there = ", ".join(map(str, list(load_table(path).frame.columns)[:12]))
         raise BadInput(f"{path} is a table, so a target column is required: fedlab run {path} --outcome COLUMN, one of "
                        f"{there}; or upload it in the lab (fedlab lab)")
     return from_file(path, **roles)

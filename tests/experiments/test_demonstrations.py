@@ -71,7 +71,7 @@ def test_every_recipe_has_a_stored_result_and_other_settings_have_none(monkeypat
 @pytest.mark.slow
 def test_a_scenario_is_a_demonstration_of_its_two_runs():
     for entry in featured():
-        assert demonstration_of(entry).runs == [*experiments_of(entry)], entry.name
+        assert [*map(dict, demonstration_of(entry).runs)] == [*map(dict, experiments_of(entry))], entry.name
 
 
 @pytest.mark.slow
