@@ -81,8 +81,8 @@ def accuracy(results, aggregate, attack, seed=0):
 
 def change(before, after):
     """How the sentence states it. One that is too small to tell has no size."""
-    return re.compile(rf"accuracy (rose|fell) by {abs(after - before):.1f} points" + "|in accuracy|accuracy hardly" * (
-        abs(after - before) <= 0.5))
+    size = abs(after - before)
+    return re.compile(f"accuracy (rose|fell) by {size:.1f} points" if size > 0.5 else "in accuracy|accuracy hardly")
 
 
 def test_the_menus_show_each_run_and_the_grey_line_follows(opened, results, file):
@@ -193,6 +193,7 @@ def test_users_text_stays_text(opened, tmp_path):
         saved.page.locator(".flb-scene:visible").press("Home")
         expect(saved.page.locator(".flb-inspector")).to_contain_text(MARKUP[:30])
         assert saved.page.evaluate("window.ran") is None
+    saved.page.locator(".flb-pin").first.click()
     expect(saved.page.locator(".flb-against")).to_contain_text(MARKUP)
 
 

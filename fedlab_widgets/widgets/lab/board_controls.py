@@ -11,7 +11,6 @@ from ...runs.report.run_names import with_number
 from ..state import actions, offers
 from ..state.baselines import baselines_for
 from ..state.lab_state import LabState
-from ..state.run_changes import data
 from ..state.run_entry import RunEntry
 from ..state.session import Session
 from ..state.settings import client_roles
@@ -102,6 +101,7 @@ class BoardControls:
             conflict = state.conflicts.find() if state.is_shown else None
             can_restore = history.unrestored is not None and not state.is_busy
             others = [each for each in history.runs if each is not own and each.last_round]
+            comparable = history.comparable(own) if own else []
             titles = [each.axis.title for each in history.variations]
             self._board.controls = {
                 "buttons": [self._button(name) for name in actions.available(state)],
@@ -112,9 +112,7 @@ class BoardControls:
                 "baselines": [(translate(label), key) for key, label in baselines.items()],
                 "baseline": "" if state.trainer.is_on_baseline else state.options.baseline,  # it is no longer planned
                 "pinned": history.pinned.place if history.pinned else 0,
-                "earlier": [
-                    (each.place, each.name, not own or data(each.experiment) != data(own.experiment)) for each in others
-                ],
+                "earlier": [(each.place, each.name, each not in comparable) for each in others],
                 "figures": [with_number(title, titles[: i + 1].count(title)) for i, title in enumerate(titles)],
                 "can_repeat": bool(offers.repeatable(state)),
                 "restore": translate("Restore the earlier settings and runs") if can_restore else "",

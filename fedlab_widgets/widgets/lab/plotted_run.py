@@ -25,7 +25,7 @@ from ...runs.report.headline_metric import headline_of
 from ...runs.report.predictions import favourable_of, group_counts
 from ...runs.report.primary_metric import PrimaryMetric, client_values
 from ...runs.store.lineage import marker
-from ..state.run_changes import Relation, data
+from ..state.run_changes import Relation
 from .round_details import RoundDetails
 from .scenes import Scenes
 
@@ -120,7 +120,12 @@ class PlottedRun:
     def blank(cls, e: Experiment, metric: PrimaryMetric = PrimaryMetric()) -> PlottedRun:
         """A run that has not begun."""
         return cls(
-            e.name, rounds=e.rounds, about=data(e), made=e, metric=metric, headline=headline_of(e, metric=metric)
+            e.name,
+            rounds=e.rounds,
+            about=e.task.samples_key,
+            made=e,
+            metric=metric,
+            headline=headline_of(e, metric=metric),
         )
 
     @classmethod
@@ -133,7 +138,7 @@ class PlottedRun:
             max(start.rounds, e.rounds),  # the run may have been extended since
             _number(metric.baseline),
             [*map(str, start.groups)],
-            about=data(e),
+            about=e.task.samples_key,
             made=e,
             metric=metric,
             decomposes=any(isinstance(part, Decomposition) for part in e.evaluate.readings),

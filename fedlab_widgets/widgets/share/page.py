@@ -38,7 +38,7 @@ from ..lab.findings import Side
 from ..lab.plotted_run import PlottedRun
 from ..state.history import MAX_RUNS
 from ..state.phase import Phase
-from ..state.run_changes import data, nearest, relation
+from ..state.run_changes import are_comparable, data, nearest, relation
 from ..state.run_names import chip_names
 from .disclosure import Disclosure, option_text
 from .findings import saved_findings
@@ -118,7 +118,8 @@ def _save(path: Path, runs: Sequence[StoredRun], menus: Sequence[Menu], title: s
     pool: dict[str, int] = {}
     traits = {name: getattr(board, name) for name in Board.class_own_traits(sync=True)
               if name != "snapshot" and not name.startswith("_")}
-    tasks = [data(run.experiment) for run in runs]
+    distinct = {data(run.experiment): run.experiment for run in runs}
+    tasks = [next(key for key, e in distinct.items() if are_comparable(e, run.experiment)) for run in runs]
     recordings, sides = [], {}
     for i, run in enumerate(runs):
         recordings.append(_recordings(board, run, i + 1, pool, disclosure))
@@ -167,7 +168,7 @@ def _relations(chips: Selection, own: int) -> dict[str, Any]:
     run = chips.runs[own]
     found = {i: relation(other.experiment, run.experiment, other.branch_points, run.branch_points)
              for i, other in enumerate(chips.runs)
-             if i != own and other.rows and data(other.experiment) == data(run.experiment)}
+             if i != own and other.rows and are_comparable(other.experiment, run.experiment)}
     closest = nearest(found, own, [i for i in found if chips.runs[i].status != "finished"])
     against = chips.reference if own == chips.selected and chips.reference in found else closest
     return {"against": against,

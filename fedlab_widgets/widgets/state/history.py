@@ -16,7 +16,7 @@ from ...runs.store.about import About
 from ...runs.store.lineage import branchings, experiment_in
 from ...runs.store.stored_run import StoredRun
 from .phase import AT_WORK, Phase
-from .run_changes import Relation, data, nearest, relation
+from .run_changes import Relation, are_comparable, nearest, relation
 from .run_entry import RunEntry
 from .run_names import name_against, names_for
 from .runner import Runner
@@ -111,8 +111,8 @@ class History:
 
     def comparable(self, entry: RunEntry) -> list[RunEntry]:
         """The other runs that have results on the same data."""
-        own = data(entry.experiment)
-        return [each for each in self.runs if each is not entry and each.last_round and data(each.experiment) == own]
+        others = [each for each in self.runs if each is not entry and each.last_round]
+        return [each for each in others if are_comparable(each.experiment, entry.experiment)]
 
     def reference(self, entry: RunEntry) -> RunEntry | None:
         """What a run is compared with: the pinned run, its baseline, or else the `nearest` run.

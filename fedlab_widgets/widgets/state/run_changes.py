@@ -36,8 +36,15 @@ class Relation(NamedTuple):
 
 
 def data(e: Experiment) -> str:
-    """Which data an experiment learns from. A column that is left out, or another loss, is worth comparing."""
-    return e.task.samples_key
+    """Which data an experiment learns from. A withheld column or another loss is worth comparing."""
+    return f"{e.task.samples_key} {dict(e.task).get('sha256')}"
+
+
+def are_comparable(one: Experiment, other: Experiment) -> bool:
+    """Whether two experiments have the same data, or the same table without other columns."""
+    if one.task.excluded_columns != other.task.excluded_columns:
+        return one.task.samples_key == other.task.samples_key
+    return data(one) == data(other)
 
 
 def nearest(others: Mapping[int, Relation], own: int, unfinished: Container[int] = ()) -> int | None:
