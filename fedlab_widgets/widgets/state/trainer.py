@@ -66,7 +66,7 @@ class Trainer:
             runner = Runner(self._seconds() / e.rounds)
             runner.start(e, self.folder(e), paused=paused, numbered=True, **self.options.where(e))
             self._enter(entry := self.history.add(runner, choices, name, baseline=reference))
-            if not (baseline and reference and reference.label == translate(baseline[0])):
+            if not (baseline and reference and reference.stem == translate(baseline[0])):
                 self.history.name_origin(entry)
 
         trained = baseline and self.history.finished(cut(baseline[1]))
