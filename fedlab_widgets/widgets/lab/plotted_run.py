@@ -26,7 +26,7 @@ from ...runs.report.predictions import favourable_of, group_counts
 from ...runs.report.primary_metric import PrimaryMetric, client_values
 from ...runs.report.run_metrics import claimed_headline
 from ...runs.store.lineage import marker
-from ..state.run_changes import Relation, data
+from ..state.run_changes import Relation
 from .round_details import RoundDetails
 from .scenes import Scenes
 
@@ -126,7 +126,12 @@ class PlottedRun:
     def blank(cls, e: Experiment, metric: PrimaryMetric = PrimaryMetric()) -> PlottedRun:
         """A run that has not begun."""
         return cls(
-            e.name, rounds=e.rounds, about=data(e), made=e, metric=metric, headline=headline_of(e, metric=metric)
+            e.name,
+            rounds=e.rounds,
+            about=e.task.samples_key,
+            made=e,
+            metric=metric,
+            headline=headline_of(e, metric=metric),
         )
 
     @classmethod
@@ -139,7 +144,7 @@ class PlottedRun:
             max(start.rounds, e.rounds),  # the run may have been extended since
             _number(metric.baseline),
             [*map(str, start.groups)],
-            about=data(e),
+            about=e.task.samples_key,
             made=e,
             metric=metric,
             decomposes=any(isinstance(part, Decomposition) for part in e.evaluate.readings),
