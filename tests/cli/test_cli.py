@@ -416,7 +416,7 @@ def test_audit_of_a_file(tmp_path):
 
 @pytest.mark.parametrize(("sign", "worst", "best"), [(1, 0, 2), (-1, 2, 0)])
 def test_the_worst_and_the_best_client_follow_the_direction_of_the_metric(sign, worst, best):
-    clients = pd.DataFrame({"score": [0.1, 0.2, 0.3], "held_out": [5, 5, 5]})
+    clients = pd.DataFrame({"score": [0.1, 0.2, 0.3], "liar": False, "held_out": [5, 5, 5]})
     metric = SimpleNamespace(name="score", sign=sign)
     assert f"client {worst}," in tables._who(clients, metric, min)
     assert f"client {best}," in tables._who(clients, metric, max)

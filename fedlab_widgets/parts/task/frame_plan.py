@@ -410,7 +410,7 @@ def _check_labels(outcome: Any, y: Values, favourable: Any, kind: str) -> None:
     if len(labels) > MOST_LABELS:
         raise BadInput(
             f"outcome = {outcome!r} has {len(labels):,} distinct values ({some}), but classification "
-            f"supports 2 to {MOST_LABELS}; bin the numbers first, or choose another column; to predict a number, "
+            f"supports 2 to {MOST_LABELS}; bin numbers first, or choose another column; to predict a number, "
             + advice("kind", 'set kind="regression"')
         )
     if favourable is not None and match(favourable, map(str, labels)) is None:

@@ -41,7 +41,7 @@ def confusion(run: StoredRun, _: str) -> tuple[Chart, dict[str, Any]]:
     marks: list[Mark] = [Cells(shares.tolist(), tips)]
     if size <= MOST_NAMED:
         marks += [Label((j, i), f"{count:,}") for (i, j), count in np.ndenumerate(counts)]
-    ticks = [*enumerate(names)][::math.ceil(size / MOST_TICKS)]
+    ticks = [*enumerate(shortened(labels, 16)[::step])][::math.ceil(size / MOST_TICKS)]
     chart = Chart(Axis((-0.5, size - 0.5), "Predicted class", ticks), Axis((size - 0.5, -0.5), "True class", ticks),
                   marks, shades=Shades(0, 1, strongest=BEHIND_TEXT, legend=False),
                   note=f"{_source(run, held)} Shades are shares of each row.{pooling}")
