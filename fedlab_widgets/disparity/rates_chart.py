@@ -96,15 +96,15 @@ class Panel:
 class Extent(NamedTuple):
     """The top of the rate axis, and the bits that fill the bar."""
 
-    rate: float = 0.1
-    bits: float = 0.01
+    rate: float = 0.0
+    bits: float = 0.0
 
     def fitting(self, panels: Sequence[Panel]) -> Extent:
-        """This extent, or as much more as the panels need."""
+        """This extent, or as much more as the panels need. Tiny values do not fill the drawing."""
         rates = [each.rate for panel in panels for each in (*panel.lines.values(), *panel.dots.values())]
         highest = max(float(np.nan_to_num(rate).max()) for rate in rates)
         bits = max(np.nansum([panel.bits.get(atom, 0.0) for atom in ATOMS]) for panel in panels)
-        return Extent(max(self.rate, math.ceil(10 * highest - 1e-9) / 10), max(self.bits, float(bits)))
+        return Extent(max(self.rate, math.ceil(10 * highest - 1e-9) / 10, 0.1), max(self.bits, float(bits), 0.01))
 
 
 class _Area(NamedTuple):
@@ -138,9 +138,10 @@ def rates_chart(panels: Sequence[Panel], least: Extent = Extent(), width: int = 
     labels = 14 + max(text_width(text, 1.3 * FONT) for text in names)  # bold, and perhaps in a wide font
     above = 22 + (ROW + 2) * max(len(_headings(panel)) for panel in panels)
     tall = max(TALL - above, ROW * len(names) / len(panels))
-    first = _Area(0, (width - LEFT) / len(panels) - labels, labels, tall, extent)
+    first = _Area(0, max((width - LEFT) / len(panels) - labels, 40), labels, tall, extent)
     step = 1 + labels / first.wide
-    ticks = [(at, numerals(text)) for at, text in Axis((0, extent.rate), percent=True).marks(5)]
+    # The space widens the margin, since a percent sign is wider than a digit.
+    ticks = [(at, f" {numerals(text)}") for at, text in Axis((0, extent.rate), percent=True).marks(5)]
     top = extent.rate + first.y(above)
     marks: list[Mark] = [Label((0, top), _question(panels[0].predictions), "start", (0, -3), bold=True)]
     for i, panel in enumerate(panels):

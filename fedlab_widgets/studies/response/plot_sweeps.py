@@ -147,6 +147,5 @@ def _stack(plot: Plot, at: Sequence[float]) -> Iterator[Mark]:
             floor = sum(lower.mean[i] for lower in parts[:k])
             sides, top = [at[i] - half, at[i] + half], floor + part.mean[i]
             opacity = 0.2 if part.doubtful[i] else 0.8
-            colour = part.name
-            yield Band(sides, [floor] * 2, [top] * 2, colour=colour, opacity=opacity, name=part.name, legend=not n)
+            yield Band(sides, [floor] * 2, [top] * 2, colour=part.name, opacity=opacity, name=part.name, legend=not n)
     yield Segments(_error_bars(plot, total, at), 1.5)
