@@ -65,6 +65,10 @@ class Panel:
     shows_clients: bool = True
     shows_sizes: bool = True
 
+    @property
+    def clients(self) -> Sequence[str]:
+        return self.predictions.clients or ()
+
     @cached_property
     def pooled(self) -> int:
         """The number of neighbouring clients in one dot. Many small clients would otherwise have none."""
@@ -200,7 +204,7 @@ def _titles(panel: Panel, area: _Area, top: float) -> Iterator[Mark]:
 
 def _client_ids(panel: Panel, area: _Area) -> Iterator[Mark]:
     """As many of the clients' names as fit, at round intervals. More than `MOST_IDS` would collide in print."""
-    names = shortened(panel.predictions.clients, 10)
+    names = shortened(panel.clients, 10)
     room = max(area.wide / MOST_IDS, *(6 + text_width(name, FONT) for name in names))
     intervals = (k * 10**power for power in range(9) for k in (1, 2, 5))
     every = next(k for k in intervals if k * area.wide / len(names) >= room)
@@ -223,7 +227,7 @@ def _group_labels(panel: Panel) -> list[tuple[float, int, str]]:
 def _groups(panel: Panel, area: _Area) -> Iterator[Mark]:
     """A labelled line for each whole group."""
     for among, each in panel.lines.items():
-        for group in np.flatnonzero(each.people):
+        for group in np.flatnonzero(each.people).tolist():
             rate, dash = float(each.rate[group]), (5, 3) if among == NEGATIVES else ()
             tip = _tip(panel, panel.predictions.groups[group], rate, each.people[group])
             ends = (area.left, rate), (area.left + 1, rate)
@@ -250,7 +254,7 @@ def _clients(panel: Panel, area: _Area) -> Iterator[Mark]:
         sizes = np.maximum(largest * np.sqrt(shares), min(4, largest)).round().astype(int) * is_shown
         has_tips = is_shown.sum() <= MOST_TIPS
         for size, group in sorted({(sizes[i, g], g) for i, g in np.argwhere(is_shown)}, reverse=True):
-            places = np.flatnonzero(sizes[:, group] == size)
+            places = np.flatnonzero(sizes[:, group] == size).tolist()
             yield Points(
                 [x[i] for i in places],
                 each.rate[places, group].tolist(),
@@ -262,7 +266,7 @@ def _clients(panel: Panel, area: _Area) -> Iterator[Mark]:
 
 
 def _dot_tip(panel: Panel, dots: Rates, place: int, group: int) -> str:
-    names = panel.predictions.clients[place * panel.pooled : (place + 1) * panel.pooled]
+    names = panel.clients[place * panel.pooled : (place + 1) * panel.pooled]
     where = names[0] if len(names) == 1 else f"{names[0]}–{names[-1]}"
     who = f"{translate('client {number}', number=where)}, {panel.predictions.groups[group]}"
     return _tip(panel, who, dots.rate[place, group], dots.people[place, group])

@@ -50,7 +50,7 @@ def rates(run: StoredRun, round: int | None = None) -> tuple[Chart, list[dict[st
     panel = panel_of(run.experiment, run.events, round)
     found = panel.predictions
     by_client = Rates.of(found.counts, found.favourable, "")
-    places = [("all", *panel.lines[""]), *zip(found.clients or (), *by_client, strict=True)]
+    places = [("all", *panel.lines[""]), *zip(panel.clients, *by_client, strict=True)]
     rows = [
         {"client": client, "group": group, "n": n, "selection rate": rate}
         for client, people, each in places
