@@ -172,7 +172,7 @@ def test_dragging_the_slider(notebook, settings, picture):
 
 
 SKEW = """async stops => { const slider = document.querySelector('.fls input[type=range]'), took = [];
-    const stage = document.querySelector('.fl-federation > g:nth-of-type(2)');
+    const stage = document.querySelector('.fl-federation > g');
     for (const stop of stops) {
         await new Promise(done => setTimeout(done, 400));
         const began = performance.now();
