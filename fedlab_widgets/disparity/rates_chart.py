@@ -65,6 +65,10 @@ class Panel:
     shows_clients: bool = True
     shows_sizes: bool = True
 
+    @property
+    def clients(self) -> Sequence[str]:
+        return self.predictions.clients or ()
+
     @cached_property
     def pooled(self) -> int:
         """The number of neighbouring clients in one dot. Many small clients would otherwise have none."""
@@ -96,15 +100,15 @@ class Panel:
 class Extent(NamedTuple):
     """The top of the rate axis, and the bits that fill the bar."""
 
-    rate: float = 0.1
-    bits: float = 0.01
+    rate: float = 0.0
+    bits: float = 0.0
 
     def fitting(self, panels: Sequence[Panel]) -> Extent:
-        """This extent, or as much more as the panels need."""
+        """This extent, or as much more as the panels need. Tiny values do not fill the drawing."""
         rates = [each.rate for panel in panels for each in (*panel.lines.values(), *panel.dots.values())]
         highest = max(float(np.nan_to_num(rate).max()) for rate in rates)
         bits = max(np.nansum([panel.bits.get(atom, 0.0) for atom in ATOMS]) for panel in panels)
-        return Extent(max(self.rate, math.ceil(10 * highest - 1e-9) / 10), max(self.bits, float(bits)))
+        return Extent(max(self.rate, math.ceil(10 * highest - 1e-9) / 10, 0.1), max(self.bits, float(bits), 0.01))
 
 
 class _Area(NamedTuple):
@@ -138,9 +142,10 @@ def rates_chart(panels: Sequence[Panel], least: Extent = Extent(), width: int = 
     labels = 14 + max(text_width(text, 1.3 * FONT) for text in names)  # bold, and perhaps in a wide font
     above = 22 + (ROW + 2) * max(len(_headings(panel)) for panel in panels)
     tall = max(TALL - above, ROW * len(names) / len(panels))
-    first = _Area(0, (width - LEFT) / len(panels) - labels, labels, tall, extent)
+    first = _Area(0, max((width - LEFT) / len(panels) - labels, 40), labels, tall, extent)
     step = 1 + labels / first.wide
-    ticks = [(at, numerals(text)) for at, text in Axis((0, extent.rate), percent=True).marks(5)]
+    # The space widens the margin, since a percent sign is wider than a digit.
+    ticks = [(at, f" {numerals(text)}") for at, text in Axis((0, extent.rate), percent=True).marks(5)]
     top = extent.rate + first.y(above)
     marks: list[Mark] = [Label((0, top), _question(panels[0].predictions), "start", (0, -3), bold=True)]
     for i, panel in enumerate(panels):
@@ -199,7 +204,7 @@ def _titles(panel: Panel, area: _Area, top: float) -> Iterator[Mark]:
 
 def _client_ids(panel: Panel, area: _Area) -> Iterator[Mark]:
     """As many of the clients' names as fit, at round intervals. More than `MOST_IDS` would collide in print."""
-    names = shortened(panel.predictions.clients, 10)
+    names = shortened(panel.clients, 10)
     room = max(area.wide / MOST_IDS, *(6 + text_width(name, FONT) for name in names))
     intervals = (k * 10**power for power in range(9) for k in (1, 2, 5))
     every = next(k for k in intervals if k * area.wide / len(names) >= room)
@@ -222,7 +227,7 @@ def _group_labels(panel: Panel) -> list[tuple[float, int, str]]:
 def _groups(panel: Panel, area: _Area) -> Iterator[Mark]:
     """A labelled line for each whole group."""
     for among, each in panel.lines.items():
-        for group in np.flatnonzero(each.people):
+        for group in np.flatnonzero(each.people).tolist():
             rate, dash = float(each.rate[group]), (5, 3) if among == NEGATIVES else ()
             tip = _tip(panel, panel.predictions.groups[group], rate, each.people[group])
             ends = (area.left, rate), (area.left + 1, rate)
@@ -249,7 +254,7 @@ def _clients(panel: Panel, area: _Area) -> Iterator[Mark]:
         sizes = np.maximum(largest * np.sqrt(shares), min(4, largest)).round().astype(int) * is_shown
         has_tips = is_shown.sum() <= MOST_TIPS
         for size, group in sorted({(sizes[i, g], g) for i, g in np.argwhere(is_shown)}, reverse=True):
-            places = np.flatnonzero(sizes[:, group] == size)
+            places = np.flatnonzero(sizes[:, group] == size).tolist()
             yield Points(
                 [x[i] for i in places],
                 each.rate[places, group].tolist(),
@@ -261,7 +266,7 @@ def _clients(panel: Panel, area: _Area) -> Iterator[Mark]:
 
 
 def _dot_tip(panel: Panel, dots: Rates, place: int, group: int) -> str:
-    names = panel.predictions.clients[place * panel.pooled : (place + 1) * panel.pooled]
+    names = panel.clients[place * panel.pooled : (place + 1) * panel.pooled]
     where = names[0] if len(names) == 1 else f"{names[0]}–{names[-1]}"
     who = f"{translate('client {number}', number=where)}, {panel.predictions.groups[group]}"
     return _tip(panel, who, dots.rate[place, group], dots.people[place, group])
