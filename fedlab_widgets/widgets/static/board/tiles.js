@@ -1,6 +1,8 @@
 // The tiles: a headline, the reference's value and a small plot of each card. They are the tabs over the large picture.
 //   card.was(reference, i) is the reference's value in its row i; card.tile(), if any, replaces the headline
 
+let pickedTile = "";   // it outlasts a view, which is made anew when All settings opens
+
 // A run's own headline may be that of a selected model, so the rows are read only where the kernel's does not apply.
 function referenceValue(card, label, st, env) {
   const { now, rival } = env.view;
@@ -47,9 +49,8 @@ function makeTile(card, picture, st, env) {
 // leading() names the card that is open until the user picks another; choose() is called when that happens.
 function makeTabs(tiles, leading, choose) {
   const node = tag("div", { class: "flb-tiles", role: "tablist", "aria-label": translate("Results") }, ...tiles.map((tile) => tile.node));
-  let picked = "";
   function pick(key) {
-    picked = key;
+    pickedTile = key;
     if (key) choose();
   }
   tiles.forEach((tile) => tile.node.addEventListener("click", () => pick(tile.key)));
@@ -64,7 +65,7 @@ function makeTabs(tiles, leading, choose) {
   });
   // Returns the key of the open card, which is among those offered, or "" if another picture has their room.
   function draw(offered, hasRoom) {
-    const chosen = [picked, leading(), "convergence"].find((key) => offered.includes(key)), open = hasRoom ? chosen : "";
+    const chosen = [pickedTile, leading(), "convergence"].find((key) => offered.includes(key)), open = hasRoom ? chosen : "";
     tiles.forEach((tile) => tile.draw(tile.key === chosen, tile.key === open));
     return open;
   }
