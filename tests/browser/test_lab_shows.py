@@ -139,6 +139,6 @@ lab = fl.Lab(name="{big}", show=("partition",), question="Which split is hardest
 lab"""], width=1366, height=768)
         page.button("Start").wait_for(timeout=60_000)
         pieces = {name: page.page.locator(f".fedlab-lab {name}").first for name in (
-            ".fedlab-question", ".flb-buttons button", ".fls-field select", ".flb-plots h4")}
+            ".fedlab-question", ".flb-buttons button", ".fls-field select", "[data-card=convergence] h4")}
         heights[big] = {name: piece.bounding_box()["height"] for name, piece in pieces.items()}
     assert all(heights[True][name] >= 1.15 * height for name, height in heights[False].items()), heights
