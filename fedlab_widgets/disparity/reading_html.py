@@ -1,6 +1,6 @@
 """The picture of a `fairness.Reading`: one self-contained piece of HTML, without script, for light and dark.
 
-Colours are of Okabe and Ito's palette (safe for colour-blind readers), each with a pattern of its own, and none of
+The parts have the warm colours of the charts, each with a pattern of its own for colour-blind readers, and none of
 them is a verdict; a part within its band has no colour at all.
 """
 
@@ -22,16 +22,15 @@ UNPROTECTED = "True counts, not protected."   # beside figures that are not read
 IDS = itertools.count()   # patterns of several readings on a page need names of their own
 STYLE = """<style>
 .fl-fair{--ink:var(--jp-content-font-color1,var(--vscode-editor-foreground,#1a1a1a));--ground:var(--jp-layout-color0,
-var(--vscode-editor-background,#fff));--line:var(--jp-border-color2,#bdbdbd);--redundant:#e69f00;--unique:#56b4e9;
---masked:#cc79a7;color:var(--ink);background:var(--ground);font:13px/1.45 var(--jp-content-font-family,system-ui,
+var(--vscode-editor-background,#fff));--line:var(--jp-border-color2,#bdbdbd);--redundant:#e9a825;--unique:#a0521a;
+--masked:#e8875c;color:var(--ink);background:var(--ground);font:13px/1.45 var(--jp-content-font-family,system-ui,
 sans-serif);padding:8px clamp(0px,2%,10px);box-sizing:border-box}
 @media (prefers-color-scheme:dark){.fl-fair{--ink:var(--jp-content-font-color1,var(--vscode-editor-foreground,#ececec));
 --ground:var(--jp-layout-color0,var(--vscode-editor-background,#151515));--line:var(--jp-border-color2,#555)}}
 .fl-fair *{box-sizing:border-box}.fl-fair p{margin:0 0 8px}.fl-fair .lead{font-size:1.15em;font-weight:600}
 .fl-fair .big{font-weight:600;line-height:1.1;font-size:clamp(1.1em,12cqi,2em)}
 .fl-fair :is(p,ul,h4,.wide){max-width:46rem}.fl-fair h4{font-size:1em;font-weight:600;margin:8px 0 4px}
-.fl-fair .pair{display:flex;flex-wrap:wrap;gap:8px 32px;align-items:flex-start}.fl-fair .pair>*{flex:1 1 30rem;
-min-width:0;max-width:46rem}.fl-fair .figures{display:flex;flex-wrap:wrap;gap:4px 24px}
+.fl-fair .figures{display:flex;flex-wrap:wrap;gap:4px 24px}
 .fl-fair .wide{overflow-x:auto;margin-bottom:14px}.fl-fair table{border-collapse:collapse;table-layout:auto;
 width:100%;font-size:.93em;font-variant-numeric:tabular-nums;color:inherit}
 .fl-fair caption{text-align:left;font-weight:600;padding:4px 0;
@@ -48,7 +47,7 @@ var(--line);background:none;color:inherit;vertical-align:middle;white-space:nowr
 def page(reading: Reading, scale: float | None = None) -> str:
     """What `fairness.html` returns."""
     return STYLE + framed(lead(reading), headline(reading), by_client(reading), overall(reading), parts(reading, scale),
-                          said(reading, reading.details))
+                          _spent(reading), said(reading, reading.details))
 
 
 def lead(r: Reading) -> str:
@@ -68,17 +67,21 @@ def standing(reading: Reading) -> str:
     if not reading.private:   # noise on another split is other noise, and moves it
         figures.append(("global disparity", f"{reading.global_disparity:.4f} bits"))
     each = "".join(f"<span>{name} <b>{value}</b></span>" for name, value in figures)
-    return STYLE + framed(f"{headline(reading)}<p class=figures>{each}</p>")
+    return STYLE + framed(f"{headline(reading)}<p class=figures>{each}</p>{_spent(reading)}")
 
 
-def moving(reading: Reading, scale: float | None = None) -> str:
-    """What a split moves: the parts with their meaning, and beside them the clients. Needs the style of `standing`."""
-    return framed(f"<div class=pair><div>{parts(reading, scale)}</div><div>{by_client(reading)}</div></div>")
+def _spent(r: Reading) -> str:
+    """The privacy cost of noisy tables, and what it covers."""
+    if not r.private:
+        return ""
+    return (f"<p class=figures><span>epsilon spent on tables <b>{r.private.spent:.3g}</b></span></p>"
+            f"<p><small>{' '.join(map(_safe, r.spent))}</small></p>")
 
 
 def details(reading: Reading) -> str:
-    """The overall rates and the report in sentences. Needs the style of `standing`."""
-    return framed(overall(reading), said(reading, (reading.verdict, *reading.details)))
+    """The report behind a drawing of the rates: its numbers and sentences. Needs the style of `standing`."""
+    return framed(overall(reading), by_client(reading), parts(reading, None),
+                  said(reading, (reading.verdict, *reading.details)))
 
 
 def framed(*pieces: str) -> str:
@@ -199,18 +202,14 @@ def parts(r: Reading, scale: float | None) -> str:
                      + (f", {r.reaches} {bits(a.high)}" if a.known else "")
                      for a in r.atoms)
     explain = "null range with noise" if r.private else "null range"
-    spent, account = "", ""
-    if r.private:
-        spent = f"<p class=figures><span>epsilon spent on tables <b>{r.private.spent:.3g}</b></span></p>"
-        account = f"<p><small>{' '.join(map(_safe, r.spent))}</small></p>"
     whole = sum(-a.n / r.n * math.log2(a.n / r.n) for a in r.rates if a.n)
     most = "" if r.among else f"; {whole:.2f} bits: they reveal it fully"
     bars = "" if math.isnan(r.atoms[0].interval[1]) else " Bars: 95% CI."
     return (f"<p><b>Global and local disparity</b><small>0 bits: predictions reveal nothing about the group{most}. "
-            f"Hatched: the {explain}.{bars} Dashed outline: could be chance.</small></p>{spent}"
+            f"Hatched: the {explain}.{bars} Dashed outline: could be chance.</small></p>"
             f"<div class=wide tabindex=0 role=group aria-label='Disparity decomposition'>"
             f"<svg class=atoms viewBox='0 0 500 204' role=img aria-label='{told}'><defs>{defs}</defs>"
-            f"{''.join(shapes)}</svg></div><p>{_safe(r.explanation)}</p>{account}")
+            f"{''.join(shapes)}</svg></div><p>{_safe(r.explanation)}</p>")
 
 
 def _strip(atom: Atom, full: float, uid: str, middle: float, y: float) -> str:

@@ -42,11 +42,11 @@ def test_an_example_runs_after_its_baseline_and_says_what_to_look_at(cell):
     page.settle()
     stage, side, plots, point, window = (page.page.locator(what).bounding_box() for what in (
         ".flb-stage", ".fl-side", ".flb-plots", ".fedlab-point", ".jp-WindowedPanel-outer"))
-    assert stage["x"] + stage["width"] < side["x"] and stage["y"] == side["y"] <= plots["y"] - side["height"]
+    assert stage["x"] + stage["width"] < side["x"] and side == pytest.approx(plots, abs=1)
     assert point["y"] + point["height"] <= window["y"] + window["height"]
     page.example("What if clients are non-IID?")
-    assert "Against “IID clients" in page.page.locator(".flb-against").inner_text()
-    assert page.page.locator("[data-card=disparity]").get_attribute("data-plot") == "clients"
+    assert "IID clients" in page.page.locator(".flb-earlier > option").text_content()
+    assert page.picture("disparity").locator("[data-name='worst client']").text_content()
     page.page.locator(".fl-side").wait_for(state="detached")
 
 
@@ -89,6 +89,7 @@ def headline(panel) -> str:
 
 
 def atoms(panel) -> dict[str, float]:
-    text = panel.locator("svg.atoms").get_attribute("aria-label").replace("below ", "")
-    return {name: float(re.search(rf"{name} ([\d.]+) bits", text)[1])
-            for name in ("redundant", "unique", "masked")}
+    tips = panel.locator(".fl-chart title").all_text_contents()
+    tips = tips[max(i for i, tip in enumerate(tips) if tip.startswith("Male:")):]   # of the chosen partition
+    found = {match[1]: float(match[2]) for tip in tips if (match := re.match(r"(\w+): ([\d.]+) bits", tip))}
+    return {"redundant": 0.0, "unique": 0.0, "masked": 0.0} | found

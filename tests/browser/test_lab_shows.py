@@ -16,7 +16,7 @@ CONTRAST = """() => {
     const ground = e => { for (; e; e = e.parentElement) {
         const c = getComputedStyle(e).backgroundColor.match(/[\\d.]+/g).map(Number);
         if (c.length === 3 || c[3] === 1) return c.slice(0, 3); } return [255, 255, 255]; };
-    return [...document.querySelectorAll('.flb canvas')].filter(c => c.width > 100).map(c => {
+    return [...document.querySelectorAll('.flb-plots canvas')].filter(c => c.width > 100).map(c => {
         const under = ground(c), left = Math.round(44 * c.width / c.clientWidth), d = c.getContext('2d')
             .getImageData(0, 0, left, c.height).data;   // the numbers of the vertical axis: words, not curves
         let best = 1;
@@ -70,7 +70,6 @@ def test_the_run_before_stays_in_the_plots_and_the_difference_is_said(cell):
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done' && b.dataset.n === '6' && b.dataset.others === ''", 120)
     first = float(page.kernel("print(lab.run.history.accuracy.iloc[-1])"))
-    name = page.page.locator(".flb-name").inner_text()
     page.kernel("lab.form.settings.load(lab.experiment.changed(**{'local.lr': 0.0005}))")
     page.page.locator(".flb-old .flb-text", has_text="Settings changed").wait_for()
     assert page.page.locator("[data-card=convergence]").evaluate("card => getComputedStyle(card).opacity") == "0.5"
@@ -81,9 +80,8 @@ def test_the_run_before_stays_in_the_plots_and_the_difference_is_said(cell):
     assert second < first - 0.01
     said = page.page.locator(".flb-against").inner_text()
     print(f"accuracy {first:.4f}, then {second:.4f}; the lab says: {said!r}")
-    assert said.startswith(f"Learning rate: 0.1 → 0.0005. Against “{name}” in round 6, on one seed: ")
-    assert f"accuracy fell from {first:.1%} to {second:.1%}" in said
-    assert name in page.page.locator("[data-card=convergence] .flb-legend").inner_text()
+    assert said.startswith("Learning rate 0.0005: ") and f"accuracy fell by {100 * (first - second):.1f} points" in said
+    assert "Learning rate 0.1" in page.page.locator("[data-card=convergence] .flb-legend").inner_text()
 
 
 def test_a_run_that_fails_says_why_in_words(cell):
@@ -126,7 +124,7 @@ def test_words_on_the_canvas_can_be_read_in_both_themes(notebook):
         page.settle()
         seen[theme] = page.page.evaluate(CONTRAST)
     print(seen)
-    assert len(seen["JupyterLab Dark"]) == len(seen["JupyterLab Light"]) >= 3
+    assert len(seen["JupyterLab Dark"]) == len(seen["JupyterLab Light"]) == 1
     assert all(max(c["ground"]) < 80 for c in seen["JupyterLab Dark"])
     assert all(min(c["ground"]) > 200 for c in seen["JupyterLab Light"])
     assert all(c["contrast"] >= 4.5 for theme in seen.values() for c in theme)
@@ -141,6 +139,6 @@ lab = fl.Lab(name="{big}", show=("partition",), question="Which split is hardest
 lab"""], width=1366, height=768)
         page.button("Start").wait_for(timeout=60_000)
         pieces = {name: page.page.locator(f".fedlab-lab {name}").first for name in (
-            ".fedlab-question", ".flb-buttons button", ".fls-field select", ".flb-plots h4")}
+            ".fedlab-question", ".flb-buttons button", ".fls-field select", "[data-card=convergence] h4")}
         heights[big] = {name: piece.bounding_box()["height"] for name, piece in pieces.items()}
     assert all(heights[True][name] >= 1.15 * height for name, height in heights[False].items()), heights

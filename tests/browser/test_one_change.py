@@ -8,24 +8,22 @@ import nbformat
 import pytest
 
 from fedlab_widgets.course import folder
-from fedlab_widgets.drawing.chart import COLOURS
-from fedlab_widgets.drawing.theme import LIGHT
 
 from ..regenerate.labs import LABS, statements_of
 from ..widgets.data.test_code_for_files import CSV
-from .page import OUT_OF_SIGHT, UNREADABLE
+from .page import OUT_OF_SIGHT, POSITION, RUN_NAME, UNREADABLE
 from .test_axe import NAMELESS, serious
 
 expect = pytest.importorskip("playwright.sync_api").expect
 expect.set_options(timeout=120_000)
 pytestmark = [pytest.mark.browser, pytest.mark.slow]
 # The choices before each run, its name, and its reference.
-SIX = [({}, "FedAvg", None), ({"Partition": "Dirichlet"}, "Dirichlet", "FedAvg"),
+SIX = [({}, "FedAvg", None), ({"Partition": "Dirichlet"}, "Dirichlet", "By group"),
        ({"Fairness": "Reweighing"}, "Reweighing, Dirichlet", "Dirichlet"),
        ({"Fairness": "None", "Privacy": "DP-SGD"}, "DP-SGD, Dirichlet", "Dirichlet"),
        ({"Privacy": "None", "Attack": "Sign flipping"}, "Sign flipping, Dirichlet", "Dirichlet"),
        ({"Aggregator": "Median"}, "Median, Dirichlet, Sign flipping", "Sign flipping, Dirichlet")]
-# The numbers of visible controls, and of words outside the sentence beneath the stage.
+# The numbers of visible controls, and of words outside the sentence.
 FULLNESS = """lab => {
   const isVisible = (node) => node.checkVisibility({ visibilityProperty: true })
     && node.getBoundingClientRect().width > 1;
@@ -37,7 +35,6 @@ FULLNESS = """lab => {
   }
   return [[...lab.querySelectorAll("button, select, input, a, summary")].filter(isVisible).length, words.length];
 }"""
-STROKE = "path => getComputedStyle(path).stroke"
 
 
 @pytest.fixture
@@ -70,9 +67,15 @@ def check_screen(page):
 
 
 def on_stage(page):
-    """Each client's accuracy in percent, and the sign of its gain."""
-    texts = page.page.locator("[data-result]").all_text_contents()
-    return [(int(re.match(r"\d+", text)[0]), bool({*text} & {*"▲△"}) - bool({*text} & {*"▼▽"})) for text in texts]
+    """The percentages on each client's card: its accuracy, and that in the reference if it is compared."""
+    stage, found = page.page.locator(".flb-stage"), []
+    for client in range(10):
+        stage.hover(position=stage.evaluate(POSITION, client))
+        expect(stage.locator(".flb-scene-card")).to_contain_text(f"Client {client}")
+        found.append([*map(float, re.findall(r"(\d+\.\d)%", stage.locator(".flb-scene-card").inner_text()))])
+    page.page.mouse.move(0, 0)
+    expect(stage.locator(".flb-scene-card")).to_be_hidden()
+    return found
 
 
 def recorded(page, round):
@@ -81,19 +84,15 @@ def recorded(page, round):
                                   "for run in (lab.board.runs()[0], lab.board.reference())])"))
 
 
-def check_stage(page, round, same_clients=True, is_constant=False):
-    for (shown, sign), now, before in zip(on_stage(page), *recorded(page, round), strict=True):
-        assert abs(shown - 100 * now) <= 0.51
-        if not same_clients or (is_constant and now > before):
-            assert sign == 0
-            continue
-        assert abs(now - before) < 0.0051 if sign == 0 else sign * (now - before) > 0.0049
+def check_stage(page, round, same_clients=True):
+    for shown, now, before in zip(on_stage(page), *recorded(page, round), strict=True):
+        assert shown == pytest.approx([100 * now, 100 * before][:1 + same_clients], abs=0.051)
 
 
 def test_six_runs_in_a_row(lab):
     page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=6), out='runs-six')\nlab")
     find = page.page.locator
-    for number, (choices, name, reference) in enumerate(SIX, 1):
+    for choices, name, reference in SIX:
         for menu, entry in choices.items():
             page.set(menu, entry)
         if find(".fls-more").get_attribute("aria-expanded") == "true":
@@ -103,31 +102,28 @@ def test_six_runs_in_a_row(lab):
         train(page)
         expect(find(".flb-old")).to_have_count(0)
         check_screen(page)
-        expect(find(".flb-name")).to_have_text([name])
-        assert find(".flb-chip > svg path").first.evaluate(STROKE) == "rgb({}, {}, {})".format(
-            *bytes.fromhex(LIGHT[COLOURS[number - 1]][1:]))
+        expect(find(RUN_NAME)).to_have_text([name])
         if reference is None:
             continue
-        expect(find("[data-card=convergence] [data-run]")).to_have_text([re.compile(f"{reference}$")])
-        menu, entry = [*choices.items()][-1]
-        expect(find(".flb-against")).to_contain_text(re.compile(f"^{menu}: .* → {entry}.*“{reference}”"))
+        expect(find(".flb-earlier > option")).to_have_text([re.compile(f"{reference}$")])
+        entry = [*choices.values()][-1]
+        expect(find(".flb-against")).to_contain_text(re.compile(f"^{entry}"))
+        assert page.data()["open"] == ("disparity" if entry == "Reweighing" else "convergence")
         if entry == "Reweighing":
-            expect(find(".flb-results select")).to_have_value("gap")
             expect(find(".flb-against [data-good=true]")).to_contain_text("gap")
             continue
-        check_stage(page, 6, same_clients=entry != "Dirichlet", is_constant=entry == "Sign flipping")
+        check_stage(page, 6, same_clients=entry != "Dirichlet")
         if entry == "Dirichlet":
             expect(find(".flb-against")).to_contain_text("Clients are not compared")
-            few = json.loads(page.kernel("print([c['held_out'] for c in lab.board.runs()[0].clients])"))
-            smallest = find("[data-result]").all_text_contents()[few.index(min(few))]
-            assert "±" in smallest or f"% of {min(few)}" in smallest
-    assert min(box.bounding_box()["width"] for box in find(".flb-plots .u-over").all()) > 330
+    assert min(box.bounding_box()["width"] for box in find(".flb-plots .u-over:visible").all()) > 330
 
     find(".flb-slider").fill("3")
-    expect(find(".flb-against")).to_contain_text("round 3,")
+    page.until_in_kernel("lab.board.runs()[0].findings[0]['rounds'] == (3, 3)")
+    page.settle()
     check_stage(page, 3)
-    page.other_runs("Compare with", "FedAvg")
-    expect(find(".flb-against")).to_contain_text("“FedAvg”")
+    first = page.kernel("print(lab._state.history.runs[0].name)").strip()
+    page.other_runs("Compare with", first)
+    expect(find(".flb-against")).to_contain_text(f"“{first}”")
     check_stage(page, 3, same_clients=False)
     find(".flb-slider").fill("6")
     page.other_runs("Compare with", "all recent runs")
@@ -142,7 +138,7 @@ def test_six_runs_in_a_row(lab):
 
 
 @pytest.mark.release
-def test_the_tenth_run_has_the_controls_of_the_first_and_the_words_of_the_third(lab):
+def test_the_tenth_run_has_the_controls_and_the_words_of_the_third(lab):
     page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=2), out='runs-ten')\nlab")
     counts = []
     for seed in range(1, 11):
@@ -150,9 +146,9 @@ def test_the_tenth_run_has_the_controls_of_the_first_and_the_words_of_the_third(
         train(page)
         page.settle()
         counts.append(page.page.locator(".fedlab-lab").evaluate(FULLNESS))
-    # The reference adds its name to each plot. From the third run on, that name has the same number of words.
-    (first_controls, _), _, (_, third_words), *_, (controls, words) = counts
-    assert controls == first_controls and words <= third_words, counts
+    # The reference adds its menu and its name. From the third run on, that name has the same number of words.
+    _, _, (third_controls, third_words), *_, (controls, words) = counts
+    assert controls == third_controls and words <= third_words, counts
 
 
 @pytest.mark.release
@@ -183,13 +179,14 @@ def test_lessons_have_the_same_lab(lab, lesson, control, value):
     page.set(control, value)
     train(page)
     check_screen(page)
-    assert not page.page.locator(".fedlab-drawer").count() and "→" in page.page.locator(".flb-against").inner_text()
+    assert not page.page.locator(".fedlab-drawer").count()
+    assert str(value) in page.page.locator(".flb-against").inner_text()
 
 
 def test_the_what_if_panel_of_lesson_11_is_readable(cell):
     page = cell("import fedlab_widgets as fl\nfl.WhatIf.of(fl.run(fl.Experiment(rounds=2), progress=False))", 1366, 768)
     page.command("filebrowser:activate")
-    page.page.locator(".fl-what-if .atoms").first.wait_for()
+    page.page.locator(".fl-what-if .fl-chart").first.wait_for()
     page.settle()
     assert page.page.locator(".fl-what-if").first.evaluate(UNREADABLE) == {}
 

@@ -14,6 +14,7 @@ import numpy as np
 import torch
 from pydantic import Field, PrivateAttr
 
+from ...core.advice import advice
 from ...core.data.client_data import Data, Unlabelled
 from ...core.data.public_sizes import Sizes, training_size
 from ...core.errors import BadInput
@@ -120,6 +121,23 @@ class Arrays(Supervised):
             return {}
         keywords = call.keywords if isinstance(call, ast.Call) else []
         return {keyword.arg: ast.unparse(keyword.value) for keyword in keywords if keyword.arg}
+
+    @property
+    def excluded_columns(self) -> list[str]:
+        try:
+            names = ast.literal_eval(self.reader_arguments.get("exclude", "()"))
+            return [names] if isinstance(names, str) else [*map(str, names)]
+        except (ValueError, TypeError):   # the spec may come from anyone
+            return []
+
+    @property
+    def samples_key(self) -> str:
+        if "outcome" not in (arguments := self.reader_arguments):
+            return super().samples_key
+        # A table's fingerprint and width follow from its columns. A comparison checks the test samples themselves.
+        fields = self.model_dump_json(exclude={"objective", "made_by", "sha256", "shape", "undeclared_scales"})
+        roles = [arguments.get(role) for role in ("outcome", "sensitive", "client")]
+        return f"{fields} {self.shape[:1]} {roles}"
 
     @property
     def outside_fingerprint(self) -> bytes | None:
@@ -302,8 +320,8 @@ def _floats(x: torch.Tensor) -> torch.Tensor:
 def rows_of(task: Arrays) -> Rows:
     """The rows behind a task, by field name. Raises BadInput when this process does not have them."""
     if not find_rows(task):
-        raise BadInput(f"task = {task.title!r}: the data with fingerprint {task.sha256[:12]}… are not loaded; call "
-                       f"{task.made_by} first")
+        raise BadInput(f"task = {task.title!r}: the data with fingerprint {task.sha256[:12]}… are not loaded; "
+                       + advice("data", f"call {task.made_by} first"))
     return ROWS[task.sha256]
 
 

@@ -18,14 +18,14 @@ from ...drawing.numbers import number
 from ...drawing.theme import ATOMS, LINES
 from ..privacy.privacy_guarantees import Guarantee
 from ..report.headline_metric import formatted, headline_of
-from ..report.primary_metric import PrimaryMetric, client_history
+from ..report.primary_metric import PrimaryMetric, client_history, honest_values
 from ..report.run_metrics import guarantee
 from ..store.lineage import marker, parent_events
 from ..store.stored_run import StoredRun
 
 AXES = {"rounds": ("round", "Round"), "MB": ("MB", "Communication (MB)"), "seconds": ("seconds", "Time (s)"),
         "time": ("virtual time", "Virtual time")}   # x -> its column and title
-LOOKS = {"redundant": ("orange", ()), "unique": ("blue", (7, 3)), "masked": ("purple", (2, 2))}
+EDGES = {"redundant": (), "unique": (7, 3), "masked": (2, 2)}
 
 
 class Plot(NamedTuple):
@@ -140,7 +140,8 @@ def _clients(run: StoredRun, rounds: _Rounds, metric: PrimaryMetric, columns: di
     columns["worst client"] = rounds["worst_client"]
     for i, line in each.items():
         columns[f"{names[i]} (client {i})" if names[i] in columns else names[i]] = line
-    lagging = min(last, key=lambda i: metric.sign * last[i])
+    honest = next(reversed(client_history(run.events, honest_values).values()), last)
+    lagging = min(last, key=lambda i: metric.sign * honest[i] if math.isfinite(honest[i]) else math.inf)
     samples = next(client["held_out"] for client in started(run).clients if client["client"] == lagging)
     return [*(Line(rounds.x, line, 1, name=names[i], colour="sky", opacity=0.7, legend=False)
               for i, line in each.items()), Line([], [], 1, name="clients", colour="sky", rank=2),
@@ -164,11 +165,11 @@ def disparity(run: StoredRun, x: str = "rounds") -> Plot:
     marks: list[Mark] = []
     floor, chance = [0.0] * len(rounds.x), []
     for rank, atom in enumerate(ATOMS):
-        (colour, edge), top = LOOKS[atom], _added(floor, columns[atom])
+        top = _added(floor, columns[atom])
         opacity = 0.1 if last_of(columns[atom]) <= last_of(columns[f"chance, {atom}"]) else 0.4   # could be chance
-        marks.append(Band(rounds.x, floor, top, edge, name=atom, colour=colour, opacity=opacity, rank=-rank))
+        marks.append(Band(rounds.x, floor, top, EDGES[atom], name=atom, colour=atom, opacity=opacity, rank=-rank))
         if any(bits >= 5e-5 for bits in columns[atom]):   # the tick of an empty band would read as its value
-            chance.append(Points(rounds.x, _added(floor, columns[f"chance, {atom}"]), "line-ew", 8, colour=colour))
+            chance.append(Points(rounds.x, _added(floor, columns[f"chance, {atom}"]), "line-ew", 8, colour=atom))
         floor = top
     if chance and math.isfinite(last_of(chance[-1].y)):
         marks += [*chance, Points([math.nan], [math.nan], "line-ew", name="upper end of null range", rank=1)]
@@ -181,8 +182,9 @@ def disparity(run: StoredRun, x: str = "rounds") -> Plot:
         marks += [Segments([((at, low), (at, high)), *ends], 1.4),
                   Label((at, min(max((low + high) / 2, 0.25 * height), 0.75 * height)), f"{kind} {high - low:.4f}",
                         shift=(9, 0), upright=True)]
-    return Plot(Chart(replace(rounds.axis, limits=(first, last + 24 * unit), ticks=rounds.axis.marks()), y, marks),
-                columns)
+    across = replace(rounds.axis, limits=(first, last + 24 * unit), ticks=rounds.axis.marks())
+    acts_at_end = any(part.post_processes for part in run.experiment.fairness)
+    return Plot(Chart(across, y, marks, note="The mitigation acts only after the last round." * acts_at_end), columns)
 
 
 @_over_parent

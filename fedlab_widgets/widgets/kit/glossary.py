@@ -73,10 +73,10 @@ GLOSSARY: dict[str, Word] = {
         "A client with only women has a high value if the others hold mostly men.",
         "Move the group skew from 0.5 to 1 and see where it grows fastest."),
     "client data": Word(
-        "The stage shows what each client holds: the disc's area is its number of samples, the bars its label and "
-        "group mix.",
-        "A client whose bar has one colour holds only one class.",
-        "Move the partition's parameter and watch the bars change."),
+        "The stage shows what each client holds: its size is its number of samples, and its ring its mix of labels or "
+        "groups.",
+        "A client whose ring has one colour holds only one class.",
+        "Move the partition's parameter and watch the rings change."),
 
     # Evaluation
     "round picture": Word(
@@ -100,7 +100,7 @@ GLOSSARY: dict[str, Word] = {
         "An RMSE of 7 is a typical error of about 7, in the units of the target.",
         "Compare the test set with the worst client."),
     "worst client": Word(
-        "The worst client is the one on whose validation samples the model performs worst in that round.",
+        "The worst client is the honest one on whose validation samples the model performs worst in that round.",
         "With 88% mean accuracy and 69% at the worst client, the mean hides a poorly served client.",
         "Check its number of samples first: the metric of a small client is noisy."),
     "confidence interval": Word(
@@ -177,7 +177,7 @@ GLOSSARY: dict[str, Word] = {
         "The fairness report shows each group's rate of favourable predictions, overall and per client, and the "
         "disparity decomposition.",
         "The overall gap can be large although the gaps within clients are small.",
-        "Read the gap first, then the table, then the bits."),
+        "Read the gap first, then the rates at the clients, then the bits."),
     "what-if analysis": Word(
         "The what-if analysis assigns the same samples and predictions to different clients. Nothing is retrained.",
         "With all women at half of the clients, unique disparity becomes redundant and the overall gap stays.",
@@ -240,7 +240,7 @@ GLOSSARY: dict[str, Word] = {
         "A codec compresses each update before it is uploaded, by quantisation, sparsification or a low-rank "
         "approximation.",
         "Top-k with a fraction of 0.1 sends one coordinate in ten, with its index.",
-        "Enlarge the convergence plot and choose “by MB” instead of “by round”."),
+        "Click the Communication tile to see the metric against the bytes."),
 
     # Language models
     "context length": Word(
@@ -259,7 +259,7 @@ GLOSSARY: dict[str, Word] = {
 
     # The lab's controls
     "headline": Word(
-        "A plot's headline is its value at the round slider. The line below the plots compares two runs at their "
+        "A plot's headline is its value at the round slider. The sentence above it compares two runs at their "
         "last common round.",
         "+1.2 points means 1.2 more correct predictions per 100 samples.",
         "Change one setting, predict which headline will move, and run again."),
@@ -271,7 +271,7 @@ GLOSSARY: dict[str, Word] = {
     "table view": Word(
         "The table holds the same numbers as the plot, with the latest round first.",
         "Row 12 is the evaluation after round 12.",
-        "Enlarge a plot to see its table, for lines that are too close to tell apart or to copy a number."),
+        "Open the table from a plot's menu, for lines that are too close to tell apart or to copy a number."),
     "comparison run": Word(
         "The reference is the dashed line: the earlier run that differs least, or the one that you pin.",
         "Where the accuracy lies above another run's line, this run is ahead.",

@@ -11,7 +11,6 @@ from ...runs.report.run_names import with_number
 from ..state import actions, offers
 from ..state.baselines import baselines_for
 from ..state.lab_state import LabState
-from ..state.run_changes import data
 from ..state.run_entry import RunEntry
 from ..state.session import Session
 from ..state.settings import client_roles
@@ -75,7 +74,7 @@ class BoardControls:
                 self._handle_curves(message)
             elif op == "restore":
                 self._session.restore()
-            elif op == "offer" and not self._is_lesson and (offer := offers.change_offer(state)[0]):
+            elif op == "offer" and (offer := offers.change_offer(state, not self._is_lesson)[0]):
                 offer.action()
             elif entry is not None:
                 self._change_run(entry, op, value)
@@ -98,10 +97,11 @@ class BoardControls:
         state, history = self._state, self._state.history
         with state.mutex, speaking(state.language):
             own, baselines = state.selected_run, self._offered_baselines()
-            offer, idle = (None, "") if self._is_lesson else offers.change_offer(state)
+            offer, idle = offers.change_offer(state, not self._is_lesson)
             conflict = state.conflicts.find() if state.is_shown else None
             can_restore = history.unrestored is not None and not state.is_busy
             others = [each for each in history.runs if each is not own and each.last_round]
+            comparable = history.comparable(own) if own else []
             titles = [each.axis.title for each in history.variations]
             self._board.controls = {
                 "buttons": [self._button(name) for name in actions.available(state)],
@@ -110,17 +110,16 @@ class BoardControls:
                 "roles": not self._is_lesson,
                 "locked": state.settings.is_locked,
                 "baselines": [(translate(label), key) for key, label in baselines.items()],
-                "baseline": state.options.baseline,
+                "baseline": "" if state.trainer.is_on_baseline else state.options.baseline,  # it is no longer planned
                 "pinned": history.pinned.place if history.pinned else 0,
-                "earlier": [
-                    (each.place, each.name, not own or data(each.experiment) != data(own.experiment)) for each in others
-                ],
+                "earlier": [(each.place, each.name, each not in comparable) for each in others],
                 "figures": [with_number(title, titles[: i + 1].count(title)) for i, title in enumerate(titles)],
                 "can_repeat": bool(offers.repeatable(state)),
                 "restore": translate("Restore the earlier settings and runs") if can_restore else "",
                 "offer": offer.label if offer else "",
                 "idle": idle,
                 "axis": state.example.axis if state.example else "rounds",
+                "metric": state.leading_metric,
                 "problem": state.trouble.text or (conflict.reason if conflict else ""),
             }
 

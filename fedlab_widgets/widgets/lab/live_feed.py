@@ -26,15 +26,17 @@ from .board import Board
 from .fairness_feed import PATIENCE, FairnessFeed
 from .findings_feed import FindingsFeed
 from .plotted_run import PlottedRun
+from .rates_feed import RatesFeed
 
 
 class RunFeed:
     """Brings the events of one run to its plots, and keeps the texts that summarise them."""
 
-    def __init__(self, entry: RunEntry, metric: PrimaryMetric) -> None:
+    def __init__(self, entry: RunEntry, metric: PrimaryMetric, claim: str) -> None:
+        self.claim = claim
         self.entry, self.plotted = entry, PlottedRun.blank(entry.experiment, metric)
         self.events: list[Event] = []  # those that are plotted
-        self.notes = ""  # under the bytes
+        self.privacy = ""  # the guarantee so far
         self._cursor = EventCursor()
         self._summarised: tuple[object, Sequence[Summary]] = None, ()
         self._evaluations = 0
@@ -46,18 +48,19 @@ class RunFeed:
         for event in fresh:
             if isinstance(event, Started):
                 self.plotted = PlottedRun.begun(entry.experiment, event)
+                self.plotted.claim = self.claim
             self.plotted.hear(event)
         self._evaluations += sum(isinstance(event, (Started, Evaluated, Stopped)) for event in fresh)
         rounds = sorted({event.round for event in fresh if isinstance(event, (RoundEnded, Evaluated)) and event.round})
         if rounds or fresh and is_other:
-            notes = against_full_tuning(self.events), self.plotted.add_privacy(self.events, rounds)
-            self.notes = " ".join(filter(None, notes))
+            self.privacy = self.plotted.add_privacy(self.events, rounds)
+            self.plotted.remarks["upload"] = against_full_tuning(self.events)
         self.plotted.change(name=entry.name, place=entry.place, style=entry.style, path=entry.path)
 
     def headlines(self, criterion: str) -> Sequence[Summary]:
         if self._summarised[0] != (question := (criterion, self._evaluations)):
             e = self.entry.experiment
-            summaries = convergence_summary(e, self.events), disparity_summary(e, self.events, criterion)
+            summaries = convergence_summary(e, self.events, self.claim), disparity_summary(e, self.events, criterion)
             self._summarised = question, summaries
         return self._summarised[1]
 
@@ -71,7 +74,7 @@ class LiveFeed:
         self._empty = PlottedRun()
         self._labelled: object = None  # what the empty plots are labelled for
         self._related: tuple[int, RunEntry | None, dict[RunEntry, Relation]] = 0, None, {}
-        self._fairness, self._findings = FairnessFeed(board), FindingsFeed(board)
+        self._fairness, self._findings, self._rates = FairnessFeed(board), FindingsFeed(board), RatesFeed(board)
 
     def flush(self) -> None:
         """Draw what is new. The results fade if the settings are no longer theirs."""
@@ -99,13 +102,17 @@ class LiveFeed:
             feed.headlines(criterion),
             old,
             runner.under_way,
-            feed.notes,
+            feed.privacy,
             is_on_baseline,
             kinds,
             runner.loops,
             runner.awaited,
         )
-        self._findings.flush(is_training=phase in AT_WORK and phase is not Phase.PAUSED)
+        for other in [*map(self._feeds.__getitem__, relations)][:1]:
+            other.plotted.change(headlines=[summary[:2] for summary in other.headlines(criterion)])
+        is_training = phase in AT_WORK and phase is not Phase.PAUSED
+        self._findings.flush(is_training)
+        self._rates.flush(is_training)
         board.flush()
 
     def _relations(self, entry: RunEntry) -> dict[RunEntry, Relation]:
@@ -117,8 +124,9 @@ class LiveFeed:
         return self._related[2]
 
     def _show(self, entry: RunEntry, relations: dict[RunEntry, Relation]) -> RunFeed:
-        metric = self._board.runs()[0].metric
-        self._feeds = {each: self._feeds.get(each) or RunFeed(each, metric) for each in (entry, *relations)}
+        metric, claim = self._board.runs()[0].metric, self._state.leading_metric
+        known = {each: feed for each, feed in self._feeds.items() if feed.claim == claim}
+        self._feeds = {each: known.get(each) or RunFeed(each, metric, claim) for each in (entry, *relations)}
         for each, feed in self._feeds.items():
             feed.advance()
             feed.plotted.change(relation=relations.get(each, Relation()))

@@ -17,6 +17,7 @@ from ..kit.pages import Pages
 from ..state import actions
 from ..state.event_cursor import EventCursor
 from ..state.lab_state import LabState
+from ..state.run_names import name_alone
 from .shared_runs import shared_runs
 
 if TYPE_CHECKING:
@@ -78,7 +79,14 @@ class Panels:
         page = GroupsPage(lambda partition: actions.start_with(self._state, {"partition": partition}))
         traitlets.link((self._state, "criterion"), (page, "criterion"))
         self._follow_run(page.show)
+        self._state.observe(lambda _: self._entitle(page), ["changes", "run"])
+        self._entitle(page)
         return page
+
+    def _entitle(self, page: GroupsPage) -> None:
+        if run := self._state.run:
+            entry = self._state.selected_run
+            page.entitle(entry.name if entry else name_alone(run.experiment), run.experiment.task)
 
     @cached_property
     def keep(self) -> Keep:
@@ -101,7 +109,9 @@ class Panels:
     def recorded(self) -> RunsTable:
         from ..runs.runs_table import RunsTable
 
-        table = RunsTable(self._state.folder, self._state.open_run)
+        table = RunsTable(self._state.folder, lambda run: self._state.open_run(run, label=table._name_of(run)))
+        table._lab_names = self._state.history.names
+        table.refresh()
         table.observe(self._read_titles, "table")
         self._state.observe(lambda _: table.refresh(), "run")
         return table

@@ -24,8 +24,9 @@ from ...runs.report.gaps import compared_groups, gap_columns
 from ...runs.report.headline_metric import headline_of
 from ...runs.report.predictions import favourable_of, group_counts
 from ...runs.report.primary_metric import PrimaryMetric, client_values
+from ...runs.report.run_metrics import claimed_headline
 from ...runs.store.lineage import marker
-from ..state.run_changes import Relation, data
+from ..state.run_changes import Relation
 from .round_details import RoundDetails
 from .scenes import Scenes
 
@@ -61,7 +62,7 @@ CURVE = 30  # points of the privacy curve that one flush computes: an accountant
 
 
 class Advice(NamedTuple):
-    """The sentence under the plots, and the scope and changes of the thresholds that it suggests, if any."""
+    """What the decomposition means, and the scope and changes of the thresholds that it suggests, if any."""
 
     text: str = ""
     scope: str = ""
@@ -91,12 +92,15 @@ class PlottedRun:
     made: Any = None
     metric: PrimaryMetric = PrimaryMetric()
     headline: Headline | None = None
+    claim: str = ""  # the metric of a demonstration's claim, which leads in place of `headline`
+    acts_at_end: bool = False  # whether its mitigation acts only after the last round
     rows: dict[int, dict] = field(default_factory=dict)
     packed: dict[int, np.ndarray] = field(default_factory=dict)
     events: list[Event] = field(default_factory=list)  # its start, branch points and evaluations
     criterion: str = "parity"
     criteria: list[tuple[str, str, str]] = field(default_factory=list)
     judged: dict[str, dict[int, dict]] = field(default_factory=dict)  # by criterion and round; replaces `rows`
+    judgements: int = 0  # how often that has grown
     advice: dict[str, Advice] = field(default_factory=dict)
     choices: dict[str, Choices] = field(default_factory=dict)
     marks: dict[int, str] = field(default_factory=dict)  # what changed after a round
@@ -105,6 +109,8 @@ class PlottedRun:
     results: ClientResults | None = None
     log: list[Event] = field(default_factory=list)  # its `COMPARED` events
     findings: list[dict] = field(default_factory=list)  # against its reference, in the slider's round
+    remarks: dict[str, Any] = field(default_factory=dict)  # "spent": ε and its terms; "upload": a sentence
+    headlines: Sequence[Sequence[str]] = ()  # the labels and values of its tiles, while it is the reference
     path: Path | None = None  # its folder
     place: int = 0  # that of its entry in the history
     style: int = 0  # its colour, and its dash pattern while another run is selected
@@ -120,7 +126,12 @@ class PlottedRun:
     def blank(cls, e: Experiment, metric: PrimaryMetric = PrimaryMetric()) -> PlottedRun:
         """A run that has not begun."""
         return cls(
-            e.name, rounds=e.rounds, about=data(e), made=e, metric=metric, headline=headline_of(e, metric=metric)
+            e.name,
+            rounds=e.rounds,
+            about=e.task.samples_key,
+            made=e,
+            metric=metric,
+            headline=headline_of(e, metric=metric),
         )
 
     @classmethod
@@ -133,11 +144,12 @@ class PlottedRun:
             max(start.rounds, e.rounds),  # the run may have been extended since
             _number(metric.baseline),
             [*map(str, start.groups)],
-            about=data(e),
+            about=e.task.samples_key,
             made=e,
             metric=metric,
             decomposes=any(isinstance(part, Decomposition) for part in e.evaluate.readings),
             headline=headline_of(e, [start]),
+            acts_at_end=any(part.post_processes for part in e.fairness),
             scenes=Scenes(e),
             results=ClientResults(e, start),
         )
@@ -184,7 +196,7 @@ class PlottedRun:
         e, metric, groups = self.made, self.metric, self.groups
         row: dict[str, Any] = {**event.metrics, "round": event.round, "accuracy": event.metrics.get(metric.name)}
         if not e.partition.splits_columns:
-            row["client_accuracy"] = client_values(event)
+            row |= {"client_accuracy": client_values(event), "malicious": event.malicious}
         row |= {
             name: value for name, curve in self.curves().items() if math.isfinite(value := curve.value(event.metrics))
         }
@@ -223,12 +235,14 @@ class PlottedRun:
             delta=numerals(f"{guarantee.delta:.2g}").replace("e-0", "e-"),
             unit=translate(guarantee.unit),
         )
+        terms = translate("per {unit}", unit=translate(guarantee.unit))
         if epsilon_of_peer := guarantee.epsilon_against.get(OTHER_CLIENT):
-            text = translate(
-                "{guarantee}; ε = {epsilon} against another client",
-                guarantee=text,
-                epsilon=numerals(epsilon_text(epsilon_of_peer)),
+            of_peer = numerals(epsilon_text(epsilon_of_peer))
+            text, terms = (
+                translate("{guarantee}; ε = {epsilon} against another client", guarantee=each, epsilon=of_peer)
+                for each in (text, terms)
             )
+        self.remarks["spent"] = f"ε = {numerals(epsilon_text(guarantee.epsilon))}", terms + caveats
         return text + caveats
 
     def add(self, row: Mapping[str, Any]) -> None:
@@ -236,6 +250,8 @@ class PlottedRun:
         known: dict[str, Any] = {name: _number(row[name]) for name in FIELDS if row.get(name) is not None}
         if (each := row.get("client_accuracy")) is not None:
             known["client_accuracy"] = _fitted(each, len(self.clients))
+        if row.get("malicious"):
+            known["malicious"] = row["malicious"]
         with self.lock:
             self.rows.setdefault(int(row["round"]), {}).update(known)
             self._renew(int(row["round"]))
@@ -244,6 +260,7 @@ class PlottedRun:
         """Add values that hold under one fairness criterion to a round."""
         with self.lock:
             self.judged.setdefault(criterion, {}).setdefault(number, {}).update(values)
+            self.judgements += 1
             self._renew(number)
 
     def change(self, **fields: Any) -> None:
@@ -270,9 +287,10 @@ class PlottedRun:
 
     @property
     def lead(self) -> Headline:
-        return self.headline or Headline(
+        usual = self.headline or Headline(
             self.metric.name, self.metric.title, scale="percent" if self.metric.in_percent else "number"
         )
+        return claimed_headline(self.claim, usual, self.events)
 
     def curves(self) -> dict[str, Headline]:
         """The headline and the metric beside it, by the field of a row that carries each."""
@@ -298,6 +316,8 @@ class PlottedRun:
             "style": self.style,
             "against": self.against,
             "relation": self.relation._asdict(),
+            "headlines": self.headlines,
+            "acts_at_end": self.acts_at_end,
             "predicts": self.lead.predicts,
             "view": self.lead.view,
             "criterion": self.criterion,
@@ -342,7 +362,9 @@ class PlottedRun:
             out[: len(FIELDS)] = [row.get(name, math.nan) for name in FIELDS]
             each = row.get("client_accuracy")
             if each is not None and not np.isnan(each).all():
-                out[len(FIELDS)] = np.nanargmin(self.metric.sign * each)
+                merits = self.metric.sign * each
+                merits[row.get("malicious", [])] = np.inf
+                out[len(FIELDS)] = np.nanargmin(merits)
                 out[len(COLUMNS) :] = each[: self.lines]
             self.packed[number] = out
         return self.packed[number]

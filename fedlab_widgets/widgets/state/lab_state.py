@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import traitlets
 
+from ...core.advice import advising
 from ...core.errors import BadInput
 from ...core.language import language, speaking
 from ...core.machine import give_back
@@ -27,6 +28,7 @@ from .phase import Phase
 from .run_entry import RunEntry
 from .run_options import RunOptions
 from .settings.client_roles import client_count
+from .settings.screen_advice import ON_SCREEN
 from .settings.settings import Settings
 from .trainer import Trainer
 
@@ -143,6 +145,11 @@ class LabState(traitlets.HasTraits):
         return None if isinstance(self.selection, RunEntry) else self.selection
 
     @property
+    def leading_metric(self) -> str:
+        """The metric of a demonstration's claim, by its name in `fl.difference`; "" without a demonstration."""
+        return self.example.metric if self.example else ""
+
+    @property
     def is_training(self) -> bool:
         """Whether a single run is in progress, or about to start."""
         return self.trainer.current is not None or self._is_live_due
@@ -155,7 +162,7 @@ class LabState(traitlets.HasTraits):
     @contextmanager
     def changing(self) -> Iterator[None]:
         """Hold the lock while changing the state, and derive the other traits afterwards."""
-        with self.mutex, speaking(self.language):
+        with self.mutex, speaking(self.language), advising(ON_SCREEN):
             self._depth += 1
             try:
                 if self._depth == 1:
@@ -227,12 +234,12 @@ class LabState(traitlets.HasTraits):
                 self._trained_live = self.settings.experiment
             self._report_failure()
 
-    def open_run(self, run: Run, experiment: Experiment | None = None) -> None:
-        """Add a recorded run to the history, and select it."""
+    def open_run(self, run: Run, experiment: Experiment | None = None, label: str = "") -> None:
+        """Add a recorded run to the history, and select it. `label` is the name under which the user has seen it."""
         with self.changing():
             if self.trainer.current and not self.is_live:
                 raise BadInput(RUN_IN_PROGRESS)
-            self.select(self.history.add_stored(run, experiment))
+            self.select(self.history.add_stored(run, experiment, label))
 
     def remove(self, entry: RunEntry) -> None:
         """Take a run out of the history, unless it is in progress. Its folder stays."""
@@ -286,7 +293,7 @@ class LabState(traitlets.HasTraits):
             entry, (e, run) = self.selected_run, self.subject
             if self.selected_curves and not self.is_edited:
                 return self.selected_curves.code()
-            if entry and (self.branching.offered or entry.branch_rounds and not self.is_edited):
+            if entry and (self.branching.offered or entry.branch_points and not self.is_edited):
                 code = self.branching.code(entry)
             elif self.example and self.example.reference and self.example.describes(e):
                 code = self.example.code()

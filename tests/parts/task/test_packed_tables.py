@@ -154,8 +154,8 @@ def test_the_sheet_with_a_table_and_which_one():
     raw = xlsx(Old=CODES, About=remark, People=PEOPLE, Codes=CODES, hidden=["Old"])
     table = load_table(raw, "people.xlsx")
     assert list(table.frame.columns) == ["name", "age"] and not table.column_notes
-    assert list(table.notes) == ["the sheet 'People' was read, and not 'Codes'; to read another, put it first or "
-                                 "name it with sheet="]
+    assert list(table.notes) == ["the sheet 'People' was read, and not 'Codes'; to read another, put it first in "
+                                 "the workbook"]
     assert load_table(raw, "people.xlsx", sheet="Old").frame.what.tolist() == ["female"]
     with pytest.raises(fl.BadInput, match="sheet = 'people' is not in people.xlsx; its sheets are Old, About, People"):
         load_table(raw, "people.xlsx", sheet="people")

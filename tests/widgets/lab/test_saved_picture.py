@@ -12,7 +12,7 @@ pytest.importorskip("anywidget", reason="the lab's widgets are not installed")
 import fedlab_widgets as fl  # noqa: E402
 from fedlab_widgets.core.text import without_folders
 from fedlab_widgets.disparity import reading  # noqa: E402
-from fedlab_widgets.drawing.theme import DARK, LIGHT  # noqa: E402
+from fedlab_widgets.drawing.theme import DARK, GROUPS, LIGHT  # noqa: E402
 from fedlab_widgets.runs.privacy.privacy_guarantees import privacy_guarantees  # noqa: E402
 from fedlab_widgets.widgets.kit.explain import STATIC  # noqa: E402
 from fedlab_widgets.widgets.lab.saved_picture import still  # noqa: E402
@@ -111,7 +111,7 @@ def test_its_colours_are_those_of_the_board():
     css = (STATIC / "board/board.css").read_text(encoding="utf-8")
     light, dark = re.findall(r"\.flb(?:\[data-theme=\"dark\"\])? \{(.*?)\}", css, re.S)[:2]
     for shades, block in ((LIGHT, light), (DARK, dark)):
-        for name in set(shades) - {"card", "soft"}:
+        for name in set(shades) - {"card", "soft", *GROUPS}:
             assert f"--flb-{name}: {shades[name]};" in block, name
 
 
@@ -122,9 +122,9 @@ def test_saving_says_which_figure_is_drawn_and_holds_its_button(adult):
     keep.button.click()
     keep.status.thread.join(240)
     said = [(text, held) for text, held in heard if " of " in text]
-    assert "Drawing 2 of 7: disparity …" in said[1][0] and all(held for _, held in said)
+    assert "Drawing 2 of 8: disparity …" in said[1][0] and all(held for _, held in said)
     assert "Saved in" in heard[-1][0] and not keep.button.disabled
-    assert len(list((adult.path / "figures").glob("*.csv"))) == 7 and len([*(adult.path / "figures").iterdir()]) == 14
+    assert len(list((adult.path / "figures").glob("*.csv"))) == 8 and len([*(adult.path / "figures").iterdir()]) == 16
 
 
 @pytest.fixture
