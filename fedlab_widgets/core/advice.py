@@ -6,6 +6,8 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 
+from .context import set_to
+
 Wordings = Mapping[str, Callable[..., str]]  # by subject; each takes that subject's facts as keywords
 
 _wordings: ContextVar[Wordings] = ContextVar("advice")
@@ -24,9 +26,6 @@ def advice(subject: str, in_python: str, **facts: object) -> str:
 
 @contextmanager
 def advising(wordings: Wordings) -> Iterator[None]:
-    """Word the advice that this thread gives in here."""
-    before = _wordings.set(wordings)
-    try:
+    """Word the advice that this thread gives in here. It can decorate a function."""
+    with set_to(_wordings, wordings):
         yield
-    finally:
-        _wordings.reset(before)

@@ -34,7 +34,8 @@ def test_accuracy_on_a_made_up_table():
     test = [[[3, 1], [2, 4]], [[5, 0], [3, 6]]]
     found = fl.Accuracy().read(tables([ONE, TWO, [[[0, 0], [0, 0]]] * 2], test, test_loss=12.0))
     assert found == {"accuracy": 0.75, "loss": 0.5, "mean_client": pytest.approx((22 / 33 + 5 / 7) / 2),
-                     "worst_client": pytest.approx(22 / 33), "best_client": pytest.approx(5 / 7)}
+                     "worst_client": pytest.approx(22 / 33), "best_client": pytest.approx(5 / 7),
+                     "worst_group": pytest.approx(13 / 20)}
 
 
 def test_accuracy_of_nothing():

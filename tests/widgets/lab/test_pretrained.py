@@ -63,7 +63,7 @@ def test_the_columns_of_a_table_beside_photos_are_offered(tmp_path):
     table.assign(patient=[f"P{i // 4}" for i in range(39)] + ["p9"]).to_csv(tmp_path / "photos/labels.csv", index=False)
     panel = PhotoFolder(tmp_path / "photos", lambda: None)
     panel.target.value, panel.sensitive.value = "ill", "sex"
-    assert "split_by_id" in panel.about
+    assert "By ID" in panel.about
     panel.split.label = "By ID: patient"
     assert "split_by_id" not in panel.about and "p9" in panel.about
     with pytest.warns(UserWarning, match="p9"):

@@ -4,6 +4,7 @@ import math
 import re
 import threading
 import time
+from html import unescape
 
 import pandas as pd
 import pytest
@@ -113,7 +114,7 @@ def test_every_metric_can_be_shown_in_every_plot(panel):
         panel.kind.value = kind
         for label, name in offered.items():
             panel.metric.value = name
-            assert label in panel.table.html and "<svg" in panel.plot.value and "nan" not in panel.plot.value
+            assert label in unescape(panel.table.html) and "<svg" in panel.plot.value and "nan" not in panel.plot.value
     panel.metric.value = "accuracy"
     assert panel.table.html == before
 
