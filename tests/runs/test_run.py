@@ -108,7 +108,8 @@ def test_clients_add_up_with_the_data(tmp_path):
     assert table.trips.sum() == run.history.trips.iloc[-1] == 8
     counts = run.counts()
     assert (counts.sum((1, 2, 3)) == table.held_out).all()
-    assert [table.accuracy.mean(), table.accuracy.min(), table.accuracy.max()] == pytest.approx(
+    honest = table.accuracy[~table.liar]
+    assert [honest.mean(), honest.min(), honest.max()] == pytest.approx(
         run.history[["mean_client", "worst_client", "best_client"]].iloc[-1].tolist())
     assert run.counts(99) is None and (run.counts(1) != counts).any()
 

@@ -83,7 +83,7 @@ def test_the_figure_of_a_tree_fills_what_counts(run):
 
 
 def test_names_and_axes_that_are_none_are_refused(run):
-    with pytest.raises(fl.BadInput, match="one of .*gains, remedy, round, path, trust, overlap"):
+    with pytest.raises(fl.BadInput, match="one of .*gains, remedy, round, path, rates, trust, overlap"):
         run.figure("reputation")
     with pytest.raises(fl.BadInput, match="omit x"):
         run.figure("trust", x="MB")

@@ -118,7 +118,7 @@ def test_a_site_with_noisy_counts_sends_no_exact_ones(direct, files, declared, r
     assert direct(schema=declared).task == sites.task and len(sites.sites["va"].ledger.entries()) == 1   # drawn once
     private = fl.PrivateSGD(epsilon=2.9, epochs=1, batch=1000)
     assert ask(sites, small(sites, local=private, **{"task.noisy_counts": False})) == ({"refused": "exact"}, {})
-    refused(sites.run, "PrivateSGD")
+    refused(sites.run, "private_sgd")
     run = sites.run(local=private)
     assert run.status == "finished" and 2.9 < run.history.site_epsilon.iloc[-1] <= 3
     assert run.counts().min() >= 0 and run.counts().sum((1, 2, 3)).tolist() == [*exact.validation_sizes]
