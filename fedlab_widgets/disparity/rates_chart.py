@@ -92,6 +92,10 @@ class Panel:
             found[among] = Rates(each.people, rate if self.shows_sizes else rate.round(2))
         return found
 
+    @property
+    def has_dots(self) -> bool:
+        return any(np.isfinite(each.rate).any() for each in self.dots.values())
+
     def _rates(self, counts: np.ndarray) -> dict[str, Rates]:
         found = self.predictions
         return {among: Rates.of(counts, found.favourable, among) for among in CRITERIA[found.criterion].among}
@@ -182,7 +186,11 @@ def _note(panel: Panel) -> str:
     dot = translate("Dot: {few} or more of its people at one client.", few=FEW)
     if panel.pooled > 1:
         dot = translate("Dot: {few} or more of its people at {n} clients.", few=FEW, n=panel.pooled)
+    if not panel.has_dots:
+        dot = translate("No client has {few} people of one group, which a dot needs.", few=FEW)
     sentences = [translate("Line: a whole group."), dot, translate("Pale: could be chance.")]
+    if any((each.people[each.people > 0] < FEW).any() for each in panel.lines.values()):
+        sentences.append(translate("A pale group has under {few} people, so the gap may leave it out.", few=FEW))
     if panel.predictions.private:
         sentences.append(translate("Only the bits have privacy noise; the rates are not protected."))
     return " ".join(sentences)
@@ -204,6 +212,8 @@ def _titles(panel: Panel, area: _Area, top: float) -> Iterator[Mark]:
 
 def _client_ids(panel: Panel, area: _Area) -> Iterator[Mark]:
     """As many of the clients' names as fit, at round intervals. More than `MOST_IDS` would collide in print."""
+    if not panel.has_dots:  # they would seem to label the bar
+        return
     names = shortened(panel.clients, 10)
     room = max(area.wide / MOST_IDS, *(6 + text_width(name, FONT) for name in names))
     intervals = (k * 10**power for power in range(9) for k in (1, 2, 5))

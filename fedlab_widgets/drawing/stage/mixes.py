@@ -18,6 +18,7 @@ from .shapes import ROW, disc, fitted, key, path, xy
 from .style import GREY, LABELS, TWO_LABELS
 
 MOST_WEDGES = 600   # of all clients together; beyond, each shows only its commonest class
+KEY_RIGHT = 205   # the lab has a button in the corner beyond it
 
 
 class Shares(NamedTuple):
@@ -44,7 +45,7 @@ class Shares(NamedTuple):
         """The key and its height, with names shortened to fit three rows."""
         for room in (150, 100, 70, 55, 40):
             entries = zip(self.colours, fitted(self.names, room), strict=True)
-            drawn, height = key(tuple((path(disc(0, 5), colour), name) for colour, name in entries), 10)
+            drawn, height = key(tuple((path(disc(0, 5), colour), name) for colour, name in entries), 10, KEY_RIGHT)
             if height <= 3 * ROW:
                 break
         return drawn, height

@@ -99,12 +99,12 @@ def fitted(names: Sequence[str], room: float) -> list[str]:
 
 
 @lru_cache(maxsize=64)
-def key(entries: tuple[Entry, ...], symbol_width: int) -> tuple[str, int]:
+def key(entries: tuple[Entry, ...], symbol_width: int, right: int = WIDTH - MARGIN) -> tuple[str, int]:
     """A key whose first row is at y = 0, and its height."""
     x, y, drawn = float(MARGIN), 0, ""
     for symbol, words in entries:
         indent = symbol_width + 4 if symbol else 0
-        if x + indent + text_width(words) > WIDTH - MARGIN:
+        if x + indent + text_width(words) > right:
             x, y = MARGIN, y + ROW
         drawn += placed(complex(x + symbol_width / 2, y), symbol) + text(complex(x + indent, y), words, "start")
         x += indent + text_width(words) + 11

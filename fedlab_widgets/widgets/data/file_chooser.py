@@ -8,8 +8,10 @@ import threading
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
+from weakref import WeakSet
 
 import ipywidgets as w
+import traitlets
 
 from ...core.advice import advising
 from ...core.errors import BadInput
@@ -75,8 +77,20 @@ class Status(w.HTML):
     """One line that says what goes on or what is wrong, and does work on a thread: the page answers meanwhile."""
 
     def __init__(self, **keys):
+        self._dismissed: WeakSet[threading.Thread] = WeakSet()
         super().__init__(**keys)
         self.thread: threading.Thread | None = None
+
+    def clear(self) -> None:
+        """Empty the line. A job that is still at work no longer writes to it, or holds up the next."""
+        if self.thread is not None:
+            self._dismissed.add(self.thread)
+            self.thread = None
+        self.say()
+
+    @traitlets.validate("value")
+    def _unless_dismissed(self, proposal) -> str:
+        return self.value if threading.current_thread() in self._dismissed else proposal.value
 
     def say(self, *lines: str) -> None:
         text = "<br>".join(map(html.escape, lines))

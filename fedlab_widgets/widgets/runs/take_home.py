@@ -132,7 +132,7 @@ class Keep(w.VBox):
     def show(self, run: Run) -> None:
         """Describe what has ended."""
         self.run, self.button.disabled, self.page.disabled = run, self._drawing, False
-        self.status.say("")   # it may link to the previous run's page
+        self.status.clear()   # it may link to the previous run's page
         self.text.value = paragraphs(run.methods_text())
         self.model.show(run)
         self.new_sample.show(run)

@@ -11,6 +11,7 @@ from ...core.text import without_folders
 from ...drawing.short_names import elided
 from ...experiments.experiment import Experiment
 from ...experiments.labels import EXAMPLES
+from ...experiments.methods.choices import own_slots
 from ...runs.comparison.changes import Cause, setting_changes
 from ...runs.report.run_names import run_names, with_number
 from ...runs.store.lineage import branchings, experiment_in
@@ -125,6 +126,8 @@ def _common_choices(experiments: Sequence[Experiment], varied: str = "") -> list
     shared = [key for key in MENUS if key != varied and all(each[key] == first[key] for each in rest)]
     is_example = experiments[0].name in EXAMPLES  # its method is the default
     chosen = [key for key in shared if first[key].value and first[key].text != usual[key].text]
+    if "method" in chosen and not is_example:  # its name stands for its parts
+        chosen = [key for key in chosen if key not in own_slots(experiments[0])]
     return [*dict.fromkeys(first[key].text for key in chosen if not (key == "method" and is_example))]
 
 

@@ -1,10 +1,13 @@
 """The buttons of the lab's Export page replace nothing."""
 
+import threading
+
 import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.runs.store.run_folder import RunFolder
 from fedlab_widgets.widgets.runs import take_home
+from fedlab_widgets.widgets.runs.take_home import Keep
 
 pytestmark = pytest.mark.slow
 
@@ -44,3 +47,16 @@ def test_nothing_is_saved_of_a_deleted_run(keep):
         with pytest.raises(fl.BadInput):
             save()
     assert [*page.parent.iterdir()] == [page] and page.read_bytes() == before
+
+
+def test_a_page_that_is_saved_late_is_not_offered_as_the_next_runs(tmp_path):
+    run = fl.run(fl.Experiment(task=fl.Points(), rounds=1), out=tmp_path / "run", progress=False)
+    keep, release = Keep(), threading.Event()
+    keep.show(run)
+    keep.status.work(lambda: release.wait(60) and keep.status.say("the former page"), "saving")
+    late = keep.status.thread
+    keep.show(run)
+    assert not keep.status.busy
+    release.set()
+    late.join()
+    assert keep.status.value == ""

@@ -129,7 +129,7 @@ function makeFoot(model, env) {
     bar.value = say.done;
     bar.setAttribute("aria-valuetext", round.textContent);
     const results = headlines.filter(([, value]) => value).map(([label, value, note]) => `${label} ${value}${note ? `, ${note}` : ""}.`);
-    announce([`${translate(say.state)}.`, run.title && `${round.textContent}.`, ...results, say.privacy].filter(Boolean).join(" "));
+    announce([`${translate(say.state)}.`, run.title && `${round.textContent}.`, ...results, env.cut === null && say.privacy].filter(Boolean).join(" "));
   }
   const track = tag("span", { class: "flb-track" }, bar, slider.input);
   return { node: tag("div", { class: "flb-foot" }, tag("div", {}, buttons.node, text), tag("div", {}, round, track), status), draw,

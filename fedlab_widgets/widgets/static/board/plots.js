@@ -94,7 +94,7 @@ function convergence(st, env) {
     legend: ({ now }) => [{ name: leadName(), ...LEAD, ys: now[lead().field] },
       curves()[1] && { name: curves()[1].label, colour: "fg", width: 1.3, dash: [6, 3], ys: now[curves()[1].field],
         format: (v) => valueOf(curves()[1], v) },
-      withWorst() && { name: translate("worst client"), ...LEAD, width: 1, ys: now.worst_client },
+      withWorst() && { name: translate("worst client (validation)"), ...LEAD, width: 1, ys: now.worst_client },
       onPrimary() && marked() && { name: st.clientName(st.run.ids.indexOf(env.marked)), colour: "fg", width: 2, ys: marked() },
       known(constant()) && { name: constantName(), colour: "soft", width: 1, dash: [7, 4], ys: now.x.map(constant), minor: true }],
     read: (v, i) => (!known(v.now[lead().field][i]) ? notEvaluated()
