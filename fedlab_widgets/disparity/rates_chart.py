@@ -187,7 +187,7 @@ def _note(panel: Panel) -> str:
     if panel.pooled > 1:
         dot = translate("Dot: {few} or more of its people at {n} clients.", few=FEW, n=panel.pooled)
     if not panel.has_dots:
-        dot = translate("No client has {few} people of one group, which a dot needs.", few=FEW)
+        dot = translate("A dot needs {few} evaluated people of one group at a client.", few=FEW)
     sentences = [translate("Line: a whole group."), dot, translate("Pale: could be chance.")]
     if any((each.people[each.people > 0] < FEW).any() for each in panel.lines.values()):
         sentences.append(translate("A pale group has under {few} people, so the gap may leave it out.", few=FEW))
