@@ -77,6 +77,10 @@ function makeRoundCanvas(st, env, { labels, read, summary } = {}) {
     if (shape === (shape = [plot.key, st.run.number, st.run.lines, view.axis, zoom, plot.beneath?.(), unitName()].join())) return u.setData(data);
     u?.destroy();
     u = new uPlot(options(), data, box);
+    if (isSmall) {   // its width is final only when all tiles are drawn, and observing anew reports that
+      sized.unobserve(box);
+      sized.observe(box);
+    }
     if (!isSmall && at !== null && at < view.now.n) queueMicrotask(() => point(at));   // a new plot forgets its cursor
   }
   function point(i) {
