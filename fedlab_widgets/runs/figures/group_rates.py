@@ -30,10 +30,8 @@ def panel_of(e: Experiment, events: Sequence[Event], round: int | None = None, c
     found = of_events(e, [*starts, *counted[-1:]]).under(criterion)
     last = counted[-1]
     bits = {atom: value for atom in ATOMS if (value := last.metrics.get(atom)) is not None}
-    ranged = [event for event in evaluations if event.metrics.get("unique_hi") is not None]
-    if ranged and not found.caveat:  # null ranges are not recorded in every round
-        nearest = min(ranged, key=lambda event: abs(event.round - last.round))
-        bits |= {f"{atom}_hi": nearest.metrics[f"{atom}_hi"] or 0.0 for atom in ATOMS}
+    if not found.caveat:
+        bits |= _nearest_null_ranges(evaluations, last.round)
     return Panel(
         found,
         bits if found.criterion == "parity" else {},
@@ -41,6 +39,15 @@ def panel_of(e: Experiment, events: Sequence[Event], round: int | None = None, c
         acts_at_end=any(part.post_processes for part in e.fairness),
         shows_clients=not e.task.has_noisy_counts,
     )
+
+
+def _nearest_null_ranges(evaluations: Sequence[Evaluated], round: int) -> dict[str, float]:
+    """Their upper ends, which are not recorded in every round."""
+    ranged = [event for event in evaluations if event.metrics.get("unique_hi") is not None]
+    if not ranged:
+        return {}
+    nearest = min(ranged, key=lambda event: abs(event.round - round))
+    return {f"{atom}_hi": nearest.metrics[f"{atom}_hi"] or 0.0 for atom in ATOMS}
 
 
 def rates(run: StoredRun, round: int | None = None) -> tuple[Chart, list[dict[str, Any]]]:

@@ -101,7 +101,7 @@ def test_k_means_finds_the_clusters(reader):
 
 def test_the_lab_chooses_k_means_for_data_without_targets():
     experiment = fl.Experiment().model_copy(update={"task": uploaded()})
-    assert isinstance(_method_for(experiment)["local"], fl.KMeans)
+    assert experiment.changed(**_method_for(experiment)).method == fl.KMeans()
 
 
 def test_the_upload_can_be_split_by_time():
