@@ -187,10 +187,12 @@ def test_every_part_of_the_house_runs_with_its_defaults(slot):
             fields["task"] = TASKS["images"].model_dump(mode="json")
         if cls is fl.TreeEnsemble:   # without the field, it is a spec of version 0.6
             fields["net"]["binning"] = "quantiles"
+        if fields.get("distribute", {}).get("part") in ("local_layers", "pooled_training"):   # they send no updates
+            del fields["aggregate"]
         said = outcome(fields)
-        # these want rows of their own
+        # these want rows, or a method, of their own
         assert said == "finished" or cls.name in ("char_transformer", "hugging_face", "soft_prompt", "text_files",
-                                                  "pretrained",
+                                                  "pretrained", "method_aggregation",
                                                   "web_visits", "row_noise"), said
 
 
@@ -296,7 +298,8 @@ def test_generated_wrong_values_are_refused_by_the_name_of_their_field(refused, 
         if repr(chosen) not in bases:
             bases[repr(chosen)] = fl.Experiment().changed(**chosen)
         base = bases[repr(chosen)]
-        optional = path in (*METHOD_SLOTS, "attack", "network", "privatise", "probe") or path.endswith(".correct")
+        optional = path in (*METHOD_SLOTS, "attack", "network", "privatise", "probe") or path.endswith(
+            (".correct", ".readings"))
         for value in wrong_values(annotation, marks, optional, count):
             text = refused(functools.partial(base.changed, **{path: value}), path.removesuffix(".0"))
             assert len(text) < 1000

@@ -71,7 +71,7 @@ def swap(e: Experiment, changes: Mapping[str, Any]) -> Swap:
         e: The experiment.
         changes: As `Experiment.changed` takes them. A method's parts among them are added to the new method.
     """
-    from .choices import chosen_parts, keys_of, own_parts, remembering, with_omissions  # they import this module
+    from .choices import chosen_parts, keys_of, own_parts, remembering, with_omissions, without_choices
 
     chosen = chosen_parts(e) if METHOD in changes or own_parts(e) else {}   # alone, a codec may be FedPAQ
     method = _method_in(changes, e)
@@ -90,9 +90,11 @@ def swap(e: Experiment, changes: Mapping[str, Any]) -> Swap:
     # A method's own optimiser takes "local.lr" too. Corrections have been added to the method's.
     rest = {path: value for path, value in dotted.items()
             if path not in first or has_path(new, path) and not path.startswith(("local.correct", "partition"))}
+    new = remembering(new, keys_of(method.parts) - keys_of(chosen))
     if "name" not in changes and has_default_name(e) and separate(new)[0] != separate(e)[0]:
         new = new.model_copy(update={"name": name_for(named(method.parts))})   # without the parts beside it
-    new = remembering(new, keys_of(method.parts) - keys_of(chosen))
+        if _central(new) and not has_default_name(new):   # central DP has replaced the method's mean
+            new = new.model_copy(update={"name": name_for(as_method(without_choices(new).method))})
     return Swap(new, [problem for problem in (*omitted, *lost) if problem.paths[-1] not in rest], rest)
 
 
