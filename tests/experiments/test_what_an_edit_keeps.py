@@ -262,11 +262,44 @@ def test_a_request_and_the_lab_know_what_a_baseline_has_omitted():
     assert without == PLAIN
 
 
-def test_data_that_bring_a_method_keep_the_privacy():
-    for slot, part in (("privatise", fl.CentralDP()), ("encode", fl.SecureAggregation())):
-        e = by_menu(PLAIN.changed(**{slot: part}), "task", "web_visits")
-        assert (e.task, getattr(e, slot)) == (fl.WebVisits(), part)
-    assert outcome(by_menu, PRIVATE, "task", "web_visits") is None
+def test_a_saved_baseline_knows_what_it_has_omitted():
+    saved = PLAIN.changed(privatise=fl.CentralDP()).changed(method=fl.Centralised()).to_json()
+    assert outcome(fl.Experiment.from_json(saved).changed, method=fl.FedAvg()) is None
+    assert not fl.Experiment.from_json(saved).changed(method=fl.FedAvg(), privatise=None).is_private
+
+
+@pytest.mark.parametrize(
+    "slot, value",
+    [
+        ("privatise", fl.CentralDP()),
+        ("encode", fl.SecureAggregation()),
+        ("encode", fl.TopK()),
+        ("aggregate", fl.Median()),
+        ("attack", fl.SignFlip()),
+        ("rounds", 7),
+    ],
+    ids=str,
+)
+def test_data_that_bring_a_method_keep_the_choices(slot, value):
+    start = fl.Experiment(task=fl.Digits(), **{slot: value})
+    e = by_menu(start, "task", "web_visits")
+    assert (e.task, e.local, getattr(e, slot)) == (fl.WebVisits(), fl.ImplicitMF(), value)
+    back = by_menu(e, "task", "digits")
+    assert dict(back) | {"partition": None} == dict(start) | {"partition": None}
+
+
+def test_data_that_bring_a_method_refuse_the_choices_that_it_cannot_keep():
+    for start in (PRIVATE, PLAIN.changed(attack=fl.LabelFlip()), PLAIN.changed(fairness=fl.QFFL())):
+        assert outcome(by_menu, start, "task", "web_visits") is None
+
+
+def test_a_request_sets_the_server_rate_that_a_method_declares():
+    class Damped(fl.Method):
+        server_lr: float = 0.7
+
+    e = PLAIN.changed(method=Damped())
+    assert by_request(e, "server learning rate 0.5") == e.changed(server_lr=0.5)
+    assert by_request(e, "server.lr=0.5") == e.changed(**{"server.lr": 0.5})
 
 
 def test_privacy_that_is_typed_beside_a_baseline_is_refused():

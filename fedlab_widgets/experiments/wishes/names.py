@@ -179,9 +179,9 @@ def read_numbers(sentence: Sentence, s: Settings, of_named: bool = False) -> Non
             of_server = "SERVER" in (sentence.beside(pair[0], -1).tag, sentence.beside(pair[1], 1, ("", "WITH")).tag)
             if path == "local.lr" and of_server:
                 path = "server.lr"
-            if path:
-                if (match := sentence.use(pair)).negated or of_server and path.startswith("local.") or (
-                        _is_no_value(number, word, path, s)):
+            is_misplaced = of_server and path and path.startswith("local.")
+            if path := _own_field(path, word, s):
+                if (match := sentence.use(pair)).negated or is_misplaced or _is_no_value(number, word, path, s):
                     sentence.release(match)
                 else:
                     old = s.get(path)
@@ -189,6 +189,12 @@ def read_numbers(sentence: Sentence, s: Settings, of_named: bool = False) -> Non
                 if (verb := sentence.beside(pair[0], -1, BETWEEN)).tag in ("MORE", "LESS", "FEW", "SAVE"):
                     verb.used = True   # "raise it to 5"
                 break
+
+
+def _own_field(path: str | None, word: Word, s: Settings) -> str | None:
+    """A method's own `server_lr` wins over the server's rate, unless the wish gives the path."""
+    is_own = path == "server.lr" and "." not in word.text and s.get("local.server_lr") is not None
+    return "local.server_lr" if is_own else path
 
 
 def _is_no_value(number: Word, word: Word, path: str, s: Settings) -> bool:

@@ -17,7 +17,7 @@ from ...core.spec.auto import AUTO
 from ...core.spec.part import find_part, parts_named
 from ...core.spec.saved_spec import CUSTOM_PARTS
 from ...core.user_code.user_function import UserFunction
-from ...experiments.changes import FROM_METHOD
+from ...experiments.changes import NOTES
 from ...experiments.experiment import Experiment
 from ...experiments.paths import without_data
 from ...experiments.supplied import SUPPLIED
@@ -26,7 +26,7 @@ Settings = Mapping[str, Any]   # dotted path -> a value that JSON knows; of a pa
 
 FIRST = ("name", "aggregate", "attack.malicious", "attack.malicious_count", "attack", "privatise", "encode", "local",
          "partition")   # in a name
-NO_NUMBERS = ("evaluate", "schema", AUTO, CUSTOM_PARTS, FROM_METHOD)   # readings change nothing that is read
+NO_NUMBERS = ("evaluate", "schema", AUTO, CUSTOM_PARTS, *NOTES)   # readings change nothing that is read
 OWN_SETTINGS = {name: fields for (_, name), fields in SUPPLIED.items()}
 CALLED = {"lr": "learning rate", "noise_multiplier": "noise", "lam": "lambda", "privatise": "privacy",
           "encode": "codec", "net": "model", "task": "data"}

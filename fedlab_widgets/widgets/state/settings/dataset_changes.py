@@ -11,7 +11,7 @@ from ....core.spec.part import catalogue
 from ....engine.build_world import rows_of
 from ....experiments.automatic import resolve
 from ....experiments.changes import OPTIMISER
-from ....experiments.editing import METHOD, METHOD_SLOTS
+from ....experiments.editing import METHOD
 from ....experiments.experiment import Experiment
 from ....experiments.methods.swap import separate
 from ....experiments.paths import has_path, owner_at
@@ -85,12 +85,12 @@ def _method_for(e: Experiment) -> dict[str, Any]:
     clusters = getattr(e.task, "lacks_targets", False) and not e.net.own_task
     if ranks == hasattr(e.local, "item_scores") and not clusters or supplied_in(e.net) or supplied_in(e.local):
         return {}
-    recipe = BOOK["federated-mf" if ranks else "k-means"].experiment if ranks or clusters else USUAL
-    kept = {"task", "partition", "network", "privatise", "seed", "precision", "deterministic"}
-    if e.encode.sums:
-        kept.add("encode")
-    setting = dict(separate(recipe)[1]) | dict.fromkeys(METHOD_SLOTS)
-    return {slot: value for slot, value in setting.items() if slot not in kept} | {METHOD: recipe.method}
+    recommender = BOOK["federated-mf"].experiment
+    recipe = recommender if ranks else BOOK["k-means"].experiment if clusters else USUAL
+    former = recommender if hasattr(e.local, "item_scores") else USUAL
+    unchosen = [slot for slot in ("schedule", "evaluate", "rounds") if getattr(e, slot) == getattr(former, slot)]
+    setting = separate(recipe)[1]
+    return {slot: getattr(setting, slot) for slot in ("name", "net", "local", *unchosen)} | {METHOD: recipe.method}
 
 
 def renamed(e: Experiment) -> dict:
