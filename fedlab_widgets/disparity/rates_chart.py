@@ -25,6 +25,7 @@ FONT, ROW, LEFT = 11, 13, 36  # pixels of text, of a line of it, and of the tick
 TALL, BELOW = 168, 56  # pixels of the headings and rates, and of the client IDs and the bar beneath them
 MOST_STEMS, MOST_IDS = 100, 16
 PALE = 0.22
+LEAST_PEOPLE = 5  # of a pale dot; the rates of fewer are mostly 0% or 100%
 LEAST_BITS = 5e-4  # of a labelled component
 
 
@@ -69,6 +70,11 @@ class Panel:
     def clients(self) -> Sequence[str]:
         return self.predictions.clients or ()
 
+    @property
+    def least_people(self) -> int:
+        """The fewest people in a dot. A small dot is pale, which would reveal its size."""
+        return LEAST_PEOPLE if self.shows_sizes else FEW
+
     @cached_property
     def pooled(self) -> int:
         """The number of neighbouring clients in one dot. Many small clients would otherwise have none."""
@@ -87,7 +93,7 @@ class Panel:
         counts = self.predictions.counts
         found = {}
         for among, each in self._rates(np.add.reduceat(counts, range(0, len(counts), self.pooled))).items():
-            rate = np.where((each.people >= FEW) & self.shows_clients, each.rate, np.nan)
+            rate = np.where((each.people >= self.least_people) & self.shows_clients, each.rate, np.nan)
             # All digits of a rate would give its denominator.
             found[among] = Rates(each.people, rate if self.shows_sizes else rate.round(2))
         return found
@@ -183,11 +189,12 @@ def _definitions() -> dict[str, str]:
 def _note(panel: Panel) -> str:
     if not panel.shows_clients:
         return translate("The counts have privacy noise, so only whole groups are drawn.")
-    dot = translate("Dot: {few} or more of its people at one client.", few=FEW)
+    few = panel.least_people
+    dot = translate("Dot: {few} or more of its people at one client.", few=few)
     if panel.pooled > 1:
-        dot = translate("Dot: {few} or more of its people at {n} clients.", few=FEW, n=panel.pooled)
+        dot = translate("Dot: {few} or more of its people at {n} clients.", few=few, n=panel.pooled)
     if not panel.has_dots:
-        dot = translate("A dot needs {few} evaluated people of one group at a client.", few=FEW)
+        dot = translate("A dot needs {few} evaluated people of one group at a client.", few=few)
     sentences = [translate("Line: a whole group."), dot, translate("Pale: could be chance.")]
     if any((each.people[each.people > 0] < FEW).any() for each in panel.lines.values()):
         sentences.append(translate("A pale group has under {few} people, so the gap may leave it out.", few=FEW))
@@ -263,8 +270,10 @@ def _clients(panel: Panel, area: _Area) -> Iterator[Mark]:
         largest = np.clip(1.2 * area.wide / count, 3, 12)
         sizes = np.maximum(largest * np.sqrt(shares), min(4, largest)).round().astype(int) * is_shown
         has_tips = is_shown.sum() <= MOST_TIPS
-        for size, group in sorted({(sizes[i, g], g) for i, g in np.argwhere(is_shown)}, reverse=True):
-            places = np.flatnonzero(sizes[:, group] == size).tolist()
+        opacities = np.where(each.people >= FEW, 1.0, 2 * PALE)
+        styles = {(sizes[i, g], opacities[i, g], g) for i, g in np.argwhere(is_shown)}
+        for size, opacity, group in sorted(styles, reverse=True):
+            places = np.flatnonzero((sizes[:, group] == size) & (opacities[:, group] == opacity)).tolist()
             yield Points(
                 [x[i] for i in places],
                 each.rate[places, group].tolist(),
@@ -272,6 +281,7 @@ def _clients(panel: Panel, area: _Area) -> Iterator[Mark]:
                 hollow=among == NEGATIVES,
                 tips=[_dot_tip(panel, each, i, group) for i in places] if has_tips else (),
                 colour=f"group{group}",
+                opacity=float(opacity),
             )
 
 

@@ -15,7 +15,7 @@ from fedlab_widgets.widgets.lab.disparity_picture import disparity_picture
 from fedlab_widgets.widgets.lab.plotted_run import PlottedRun
 from fedlab_widgets.widgets.share.disclosure import Disclosure
 
-# [client, group, label, prediction]. The second client has too few of group B for a dot.
+# [client, group, label, prediction]. The second client has only ten people of group B.
 COUNTS = np.array([[[[45, 5], [15, 35]], [[20, 5], [5, 20]]], [[[40, 0], [20, 20]], [[5, 0], [0, 5]]]])
 FOUND = Predictions(COUNTS, ("A", "<b>"), ("no", "yes"), 1)
 
@@ -35,9 +35,9 @@ def tips(html):
 @pytest.mark.parametrize(
     "criterion, lines, of_a, of_b",
     [
-        ("parity", [60 / 180], [0.25, 0.4], [0.5]),
-        ("opportunity", [55 / 90], [0.5, 0.7], [0.8]),
-        ("odds", [55 / 90, 5 / 90], [0, 0.1, 0.5, 0.7], [0.2, 0.8]),
+        ("parity", [60 / 180], [0.25, 0.4], [0.5, 0.5]),
+        ("opportunity", [55 / 90], [0.5, 0.7], [0.8, 1]),
+        ("odds", [55 / 90, 5 / 90], [0, 0.1, 0.5, 0.7], [0, 0.2, 0.8, 1]),
     ],
 )
 def test_lines_are_whole_groups_and_dots_their_people_at_a_client(criterion, lines, of_a, of_b):
@@ -45,6 +45,12 @@ def test_lines_are_whole_groups_and_dots_their_people_at_a_client(criterion, lin
     assert [mark.pairs[0][0][1] for mark in marks(panel, Segments, "group0")] == pytest.approx(lines)
     assert dots(panel, 0) == pytest.approx(of_a) and dots(panel, 1) == pytest.approx(of_b)
     assert "<b>" not in rates_html([panel])
+
+
+def test_a_dot_of_few_people_is_pale_and_absent_where_sizes_are_hidden():
+    assert [mark.opacity for mark in marks(Panel(FOUND), Points, "group1")] == [1, 0.44]
+    assert [mark.opacity for mark in marks(Panel(FOUND, shows_sizes=False), Points, "group1")] == [1]
+    assert dots(Panel(Predictions(COUNTS // 2, "AB", ("no", "yes"), 1)), 1) == [0.5]
 
 
 def test_only_what_exceeds_chance_is_solid():

@@ -101,7 +101,7 @@ function makeCurveCanvas(place, env, labels) {
     if (drawn !== u || box.hidden) return;
     inside(u, (g) => {
       const x = state().places[vary.at], { min, max } = u.scales.y;
-      area(u, g, [x - 0.42, x + 0.42], [min, min], [max, max], env.colours.fg, 0.07);
+      line(u, g, [x, x], [min, max], env.colours.soft, 1, []);
       if (known(plot.constant)) level(u, g, plot.constant, env.colours.soft);
       if (plot.is_stacked) drawStack(g);
     });
