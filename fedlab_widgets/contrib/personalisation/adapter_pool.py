@@ -10,7 +10,7 @@ from torch import Tensor, nn
 from ...core.data.client_data import Data, load_batch
 from ...core.data.model_io import map_tensors
 from ...core.errors import BadInput
-from ...core.spec.part import part, slot
+from ...core.spec.part import part, parts_in, slot
 from ...core.spec.problem import Problem
 from ...core.types import Cohort, RunState, View
 from ...parts.adapters.fine_tuning import restored_statistics
@@ -58,6 +58,8 @@ class AdapterPool(Net):
         if self.chosen > self.entries:
             yield Problem(f"net.chosen = {self.chosen} exceeds the pool size, net.entries = {self.entries}",
                           f"choose 1 to {self.entries}, or enlarge the pool", "net.chosen net.entries")
+        if any(isinstance(inner, AdapterPool) for inner in parts_in(self)):
+            yield Problem("net.of has an adapter pool, which cannot be inside another", "give a plain model", "net.of")
 
     def build(self, inputs: torch.Size, outputs: int) -> Adapted:
         return Adapted(self.of.build(inputs, outputs), self.entries, self.chosen)

@@ -73,6 +73,8 @@ def test_bad_input():
     with pytest.raises(fl.BadInput, match=r"net.chosen = 5 exceeds .* net.entries = 3; choose 1 to 3"):
         fl.Experiment(net=fl.AdapterPool(entries=3, chosen=5))
     with pytest.raises(fl.BadInput, match="net.of"):
+        fl.Experiment(net=fl.AdapterPool(of=fl.AdapterPool()))
+    with pytest.raises(fl.BadInput, match="net.of"):
         Adapted(nn.Conv1d(1, 2, 3), 2, 1)
 
 
