@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from itertools import zip_longest
 from pathlib import Path
+from textwrap import wrap
 
 from rich.console import Console
 from rich.table import Table
@@ -187,11 +189,12 @@ def run_list(runs: list[Listed], folder: Path, console: Console) -> None:
 
 
 def sweep_table(sweep: Sweep, metrics: list[str] | None, console: Console) -> None:
-    """One table per metric, so that they fit a terminal, and their caption."""
+    """The formatted table and its caption. Headings wrap to fit the terminal."""
     tables = sweep._summaries(metrics or None)
-    for each in tables:
-        frame = as_frame([each]).drop(columns=["Marks", "Note"], errors="ignore")
-        console.print(f"\n{each.metric.title}\n{frame.to_string(index=False)}", soft_wrap=True)
+    frame = as_frame(tables).drop(columns=["Marks", "Note"], errors="ignore")
+    headings = zip_longest(*(wrap(title, 14, break_long_words=False) for title in frame), fillvalue="")
+    text = frame.set_axis([*map(list, headings)], axis="columns").to_string(index=False, sparsify=False)
+    console.print(f"\n{text}", soft_wrap=True)
     console.print(f"\n{caption(tables)}\nThe runs are in {sweep.path}", soft_wrap=True)
 
 

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from textwrap import wrap
 
 GREEK = dict(zip("αβγδεζηθικλμνξπρστυφχψωΓΔΘΛΞΠΣΦΨΩ", (
     "alpha beta gamma delta varepsilon zeta eta theta iota kappa lambda mu nu xi pi rho sigma tau upsilon varphi chi "
@@ -24,10 +25,17 @@ def latex(text: str) -> str:
     return re.sub(r"[\s\x00-\x1f\x7f]+", " ", text).translate(REPLACEMENTS)
 
 
+def stacked(text: str) -> str:
+    """A table's heading in lines about as wide as a mean with its deviation."""
+    lines = [*map(latex, wrap(text, 12, break_long_words=False))]
+    return r"\begin{tabular}[b]{@{}c@{}}" + r"\\".join(lines) + r"\end{tabular}" if len(lines) > 1 else latex(text)
+
+
 def booktabs(columns: str, header: Sequence[str], body: Sequence[Sequence[str]], caption: str,
              above: Sequence[str] = ()) -> str:
     """A table float. The caption is plain text; the cells, and the lines `above` the header, are LaTeX."""
     head, *rows = (" & ".join(cells) + r" \\" for cells in (header, *body))
-    return "\n".join([r"% Needs \usepackage{booktabs}", r"\begin{table}", r"\centering",
+    look = r"\centering" + r"\small\setlength{\tabcolsep}{3pt}" * (len(header) > 5)   # to fit the page
+    return "\n".join([r"% Needs \usepackage{booktabs}", r"\begin{table}", look,
                       rf"\caption{{{latex(caption)}}}", rf"\begin{{tabular}}{{{columns}}}", r"\toprule", *above, head,
                       r"\midrule", *rows, r"\bottomrule", r"\end{tabular}", r"\end{table}", ""])

@@ -80,11 +80,13 @@ def _axis(axis: Axis, equal: bool) -> dict[str, Any]:
     look: dict[str, Any] = {"title": {"text": literal(axis.title)}, "range": [*map(axis.scaled, axis.limits)]}
     if equal:
         look["constrain"] = "domain"
+    if axis.log:
+        look["type"] = "log"
     if axis.ticks is not None:
         return look | {"tickvals": [at for at, _ in axis.ticks], "ticktext": [literal(text) for _, text in axis.ticks],
                        "showgrid": False, "visible": bool(axis.ticks or axis.title), "autotickangles": [0, -90]}
     if axis.log:
-        return look | {"type": "log", "tickvals": [at for at, _ in axis.marks()], "tickformat": "~g",
+        return look | {"tickvals": [at for at, _ in axis.marks()], "tickformat": "~g",
                        "minor": {"ticks": "outside", "ticklen": 3, "tickcolor": SOFT, "dtick": "D1"}}
     if axis.whole:
         return look | {"tickformat": "d", "dtick": 1 if abs(axis.limits[1] - axis.limits[0]) < 8 else None}

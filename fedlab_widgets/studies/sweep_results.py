@@ -99,14 +99,15 @@ class Sweep(MemberHints):
         Args:
             read: A column of `data` or of the runs' history, or a list of them. By default `default_metric`, with
                 further columns for forgetting and unseen clients if the runs record them.
-            formatted: Return the table as a paper prints it: mean ± standard deviation, with the last axis across.
+            formatted: Return the table as a paper prints it: mean ± standard deviation, with the last axis across,
+                or else a column for each of several metrics.
 
         Returns:
-            One row per combination with `mean`, `std` (dividing by n - 1), `n` and `failed`; for a list, one per
-            combination and `metric`. Failed runs count only in `failed`, and those that an incomplete sweep lacks in
-            `missing`. `n` leaves out undefined values. Tuning adds the number of `trials`, and early stopping the mean
-            `selected_round`. An automatic value that differs between combinations adds a column, such as
-            `local.lr (auto)`. Example: `results.table("worst_client")`.
+            One row per combination with `mean`, `std` (dividing by n - 1), `n` and `failed`. For a list, the first
+            three are named after each metric, as in `loss`, `loss_std` and `loss_n`. Failed runs count only in
+            `failed`, and those that an incomplete sweep lacks in `missing`. `n` leaves out undefined values. Tuning
+            adds the number of `trials`, and early stopping the mean `selected_round`. An automatic value that differs
+            between combinations adds a column, such as `local.lr (auto)`. Example: `results.table("worst_client")`.
         """
         import pandas as pd
 
@@ -130,8 +131,11 @@ class Sweep(MemberHints):
             for path, values in self._automatic.items():
                 table[f"{path} (auto)"] = [*map(values.get, table[[*self.axes]].itertuples(index=False, name=None))]
             return table
-        tables = {table.metric.name: self.table(table.metric.name) for table in self._summaries(read)}
-        return pd.concat(tables, names=["metric"]).reset_index("metric").reset_index(drop=True)
+        tables = {each.metric.name: self.table(each.metric.name) for each in self._summaries(read)}
+        numbers = {name + suffix: table[column] for name, table in tables.items()
+                   for column, suffix in (("mean", ""), ("std", "_std"), ("n", "_n"))}
+        shared = tables.popitem()[1].drop(columns=["mean", "std", "n"])
+        return pd.DataFrame({**shared[[*self.axes]], **numbers, **shared})
 
     def runs(self, *values: Any) -> list[Run]:
         """The runs of one combination, as `fl.difference` takes them.
@@ -173,7 +177,7 @@ class Sweep(MemberHints):
         return self._with_column(self._rows_of(names), read).set_index("seed")[read].dropna()
 
     def to_csv(self, path: str | Path | None = None, read: str | Sequence[str] | None = None) -> str:
-        """The table of mean ± standard deviation as CSV, with the last axis across.
+        """The formatted `table` as CSV.
 
         Text that a spreadsheet would read as a formula begins with an apostrophe.
 
@@ -201,7 +205,8 @@ class Sweep(MemberHints):
         """
         return written(path, as_latex(self._summaries(read)), "utf-8")
 
-    def figure(self, read: str | None = None, good: str | None = None, kind: str | None = None) -> Figure:
+    def figure(self, read: str | None = None, good: str | None = None, kind: str | None = None,
+               x: str | None = None) -> Figure:
         """A metric as a figure whose `data` are the numbers drawn.
 
         Args:
@@ -210,36 +215,54 @@ class Sweep(MemberHints):
             kind: "lines" over the last axis with error bars, "heatmap", or "curves" over the rounds, with one line
                 per method (or value of the first axis) and one panel per setting of the other axes. By default a heat
                 map for two axes, unless one is the method, and lines otherwise.
+            x: A second metric, to draw `read` against: each combination is a point, with ± one standard deviation on
+                both axes. Runs without privacy are at ε = ∞.
 
         Returns:
-            The figure. Example: `results.figure(kind="lines").save("accuracy.pdf")`.
+            The figure. Example: `results.figure("accuracy", x="parity_gap").save("tradeoff.pdf")`.
 
         Raises:
-            BadInput: For another `good` or `kind`, and for a metric that no run has.
+            BadInput: For another `good` or `kind`, for either of them with `x`, and for a metric that no run has.
         """
         import pandas as pd
 
         from ..drawing.figure import Figure
         from ..drawing.panels import plotly_panels
         from ..drawing.plotly_figure import plotly_figure
+        from .sweep_scatter import sweep_scatter
 
+        if x is not None and (kind or good):
+            raise BadInput(f"x = {x!r:.60} draws one metric against another; leave out kind and good")
         read, kind = read or self.default_metric, kind or self.default_kind
         if good not in (None, "high", "low"):
             raise BadInput(f'good = {good!r} must be "high" or "low"')
         if kind not in KINDS:
             raise BadInput(f"kind = {kind!r} must be one of {', '.join(KINDS)}")
-        if not isinstance(read, str):
-            raise BadInput(f"read = {read!r:.60} must be the name of one metric; draw one figure for each")
-        if not (numbers := self.table(read)).n.any():
-            raise BadInput(f"no run has a value of {read}; choose another metric")
+        for argument, name in {"read": read, "x": read if x is None else x}.items():
+            if not isinstance(name, str):
+                raise BadInput(f"{argument} = {name!r:.60} must be the name of one metric; for two, write "
+                               'figure("accuracy", x="loss")')
+            if not self.table(name).n.any():
+                raise BadInput(f"no run has a value of {name}; choose another metric")
+        if x is not None:
+            filled = self._with_infinite_epsilon()
+            chart = sweep_scatter(filled.summary(x), filled.summary(read))
+            return Figure(f"{read}_against_{x}", plotly_figure(chart), filled.table([x, read]))
         if kind == "curves":
             panels, rows = self._curves(read)
             drawn = plotly_figure(panels[""]) if "" in panels else plotly_panels(panels)
             return Figure(f"{read}_by_round", drawn, pd.DataFrame(rows))
         return Figure(f"{read}_by_{'_and_'.join(self.axes)}".replace(".", "_"),
-                      plotly_figure(self.chart(read, kind, good)), numbers)
+                      plotly_figure(self.chart(read, kind, good)), self.table(read))
 
     plot = figure
+
+    def _with_infinite_epsilon(self) -> Sweep:
+        """A run that finished without privacy has no ε in the tables, but needs a place on an axis."""
+        data = self.data.copy()
+        if "epsilon" in data:
+            data.loc[(data.status == "finished") & data.epsilon.isna(), "epsilon"] = math.inf
+        return replace(self, data=data)
 
     @property
     def default_metric(self) -> str:
@@ -310,8 +333,8 @@ class Sweep(MemberHints):
         names = [*read] if isinstance(read, Iterable) and not isinstance(read, str) else [read]
         if not names or not all(name is None or isinstance(name, str) for name in names):
             raise BadInput(f'read = {read!r:.60} must be a metric or a list of metrics, as in ["accuracy", "loss"]')
-        further = [replace(self.summary(name), sparse=True) for name in self._further_metrics() if read is None]
-        return [*map(self.summary, dict.fromkeys(names)), *further]
+        names = [*dict.fromkeys(names), *(self._further_metrics() if read is None else ())]
+        return [replace(self.summary(name), one_column=len(names) > 1) for name in names]
 
     def _further_metrics(self) -> list[str]:
         return [name for name in OF_SETTING if name in self.data and self.data[name].notna().any()]

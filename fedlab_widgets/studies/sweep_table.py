@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..core.errors import BadInput
 from ..core.text import listed
-from ..drawing.latex import booktabs, latex
+from ..drawing.latex import booktabs, latex, stacked
 from ..runs.report.run_metrics import DISPARITIES, Metric
 from .sweep_automatic import Values, setting_label
 
@@ -71,7 +71,7 @@ class SweepTable:
         notes: Sentences that end the caption.
         methods: The position of the method axis, if there is one.
         marks: By name, how each marked method departs from the shared setting.
-        sparse: Leave out the columns in which no run has the metric.
+        one_column: Give each combination a row instead, so that other metrics fit beside this one.
         trials: The number of candidates that tuning tried, by combination.
         selected: The mean round of the models that early stopping selected, by combination.
         verdicts: Compares the combinations. Without it, nothing is bold.
@@ -86,7 +86,7 @@ class SweepTable:
     notes: Sequence[str] = ()
     methods: int | None = None
     marks: Mapping[str, str] = field(default_factory=dict)
-    sparse: bool = False
+    one_column: bool = False
     trials: Mapping[Names, int] = field(default_factory=dict)
     selected: Mapping[Names, int] = field(default_factory=dict)
     verdicts: Verdicts | None = field(default=None, compare=False, repr=False)
@@ -99,11 +99,11 @@ class SweepTable:
 
     @cached_property
     def row_titles(self) -> list[str]:
-        return list(self.axes)[:max(len(self.axes) - 1, 1)]
+        return list(self.axes)[:-1] if self.column_title else list(self.axes)
 
     @property
     def column_title(self) -> str:
-        return list(self.axes)[-1] if len(self.axes) > 1 else ""
+        return list(self.axes)[-1] if len(self.axes) > 1 and not self.one_column else ""
 
     @cached_property
     def rows(self) -> list[Names]:
@@ -112,10 +112,7 @@ class SweepTable:
     @cached_property
     def columns(self) -> list[Names]:
         """What completes a row's names to those of a combination."""
-        if not self.column_title:
-            return [()]
-        measured = {names[-1] for names, cell in self.results.items() if cell.n}
-        return [(name,) for name in self.axes[self.column_title] if name in measured or not self.sparse]
+        return [(name,) for name in self.axes[self.column_title]] if self.column_title else [()]
 
     @property
     def headers(self) -> list[str]:
@@ -145,10 +142,12 @@ class SweepTable:
             return failed or "–"
         spread = f" ± {self.number(cell.std)}" if math.isfinite(cell.std) else ""
         fewer = f" (n = {cell.n}{f', {failed}' * bool(failed)})" * (cell.n < self.seeds)
-        mark = CONSTANT if names in self.constant_gaps else ""
-        if self.methods is None and " with ".join(names) in self.marks:   # no method's name can carry it
-            mark += MARK
-        return self.number(cell.mean, plus and self.metric.signed) + spread + mark + fewer
+        return self.number(cell.mean, plus and self.metric.signed) + spread + self.flags(names) + fewer
+
+    def flags(self, names: Names) -> str:
+        """The signs that refer from a result to the caption."""
+        is_marked = self.methods is None and " with ".join(names) in self.marks   # no method's name can carry it
+        return CONSTANT * (names in self.constant_gaps) + MARK * is_marked
 
     @cached_property
     def constant_gaps(self) -> set[Names]:
@@ -160,12 +159,12 @@ class SweepTable:
 
     @cached_property
     def rankings(self) -> list[Ranking]:
-        """One for the methods in each setting, or without a method axis for the rows of each column."""
+        """One for the methods in each setting, or without a method axis for each value of the last of several."""
         if self.verdicts is None or self.metric.higher_is_better is None:
             return []
         rivals: dict[Names, list[Names]] = {}
         for names, cell in self.results.items():
-            setting = names[len(self.row_titles):]
+            setting = names[-1:] if len(names) > 1 else ()
             if self.methods is not None:
                 setting = names[:self.methods] + names[self.methods + 1:]
             # The mean of the seeds that did not fail would flatter a combination.
@@ -210,6 +209,8 @@ def caption_with_bold(tables: Sequence[SweepTable]) -> str:
     """`caption`, followed by what bold type means, or why there is none."""
     first, sentences = tables[0], [caption(tables)]
     rivals = "of each column" if first.methods is None else "in each setting"
+    if first.methods is None and first.one_column and len(first.axes) > 1:
+        rivals += f" for each value of “{[*first.axes][-1]}”"
     basis = "paired 95% interval" if first.seeds > 1 else "95% interval, resting on one seed"
     if any(table.winners for table in tables):
         sentences.append(f"Bold marks the best result {rivals} and those ahead of the first that is clearly worse "
@@ -230,11 +231,9 @@ def as_frame(tables: Sequence[SweepTable]) -> pd.DataFrame:
     """The cells as text. Positive values have no plus sign and negative ones a true minus, so none is a formula."""
     import pandas as pd
 
-    first, headers = tables[0], []
-    for table, column in ((each, column) for each in tables for column in each.columns):
-        metric = [table.metric.title] if len(tables) > 1 or not column else []
-        names = table.labels(column, len(table.row_titles))
-        headers.append(", ".join([*metric, *(f"{table.column_title} = {name}" for name in names)]))
+    first = tables[0]
+    headers = [f"{first.column_title} = {name}" if first.column_title else name
+               for table in tables for name in table.headers]
     frame = pd.DataFrame([[*first.labels(row), *(table.text(row + column, plus=False) for table in tables
                                                   for column in table.columns)] for row in first.rows],
                          columns=[*first.row_titles, *headers])
@@ -257,24 +256,17 @@ def as_frame(tables: Sequence[SweepTable]) -> pd.DataFrame:
 
 
 def as_latex(tables: Sequence[SweepTable]) -> str:
-    """A booktabs table with one group of columns per metric, and the `winners` in bold."""
+    """A booktabs table with the `winners` in bold."""
     first = tables[0]
-    left, widths = len(first.row_titles), [len(table.columns) for table in tables]
+    left, wide = len(first.row_titles), len(tables) * len(first.columns)
 
     def cell(table: SweepTable, names: Names) -> str:
         return rf"\textbf{{{latex(table.text(names))}}}" if names in table.winners else latex(table.text(names))
 
-    def spanning(titles: list[str]) -> str:
-        return "& " * left + " & ".join(rf"\multicolumn{{{wide}}}{{c}}{{{latex(title)}}}"
-                                        for title, wide in zip(titles, widths, strict=True)) + r" \\"
-
-    above = []
-    if first.column_title:
-        above += [spanning([table.metric.title for table in tables])] if len(tables) > 1 else []
-        above += [spanning([first.column_title] * len(tables)),
-                  " ".join(rf"\cmidrule(lr){{{left + sum(widths[:i]) + 1}-{left + sum(widths[:i + 1])}}}"
-                           for i in range(len(tables)))]
-    header = [*map(latex, [*first.row_titles, *(name for table in tables for name in table.headers)])]
+    above = ["& " * left + rf"\multicolumn{{{wide}}}{{c}}{{{latex(first.column_title)}}} \\",
+             rf"\cmidrule(lr){{{left + 1}-{left + wide}}}"] if first.column_title else []
+    titles = [*first.row_titles, *(name for table in tables for name in table.headers)]
+    header = [*map(stacked if first.one_column else latex, titles)]
     body = [[*map(latex, first.labels(row)),
              *(cell(table, row + column) for table in tables for column in table.columns)] for row in first.rows]
-    return booktabs("l" * left + "c" * sum(widths), header, body, caption_with_bold(tables), above)
+    return booktabs("l" * left + "c" * wide, header, body, caption_with_bold(tables), above)

@@ -10,13 +10,16 @@ from typing import TYPE_CHECKING
 from ..core.language import numerals, translate, translate_label
 from ..disparity.criteria import CRITERIA
 from ..disparity.group_gaps import FEW
-from ..drawing.chart import COLOURS, SYMBOLS, Axis, Chart, Line, Mark, Points, Segments, style
+from ..drawing.chart import COLOURS, Axis, Chart, Line, Mark, Segments, style
 from ..drawing.html_table import Html, tag
 from ..drawing.svg import svg
 from ..experiments.labels import part_label
 from ..runs.comparison.rule import NEGLIGIBLE_FRACTION
+from ..runs.report.run_metrics import Metric
 from .group_costs import Change, Key, payers
 from .sweep_automatic import setting_label
+from .sweep_scatter import scatter
+from .sweep_table import Cell, SweepTable
 from .tradeoff_design import CLIENTS, CLIPPING, NO_PRIVACY, WITH, WITHOUT
 
 if TYPE_CHECKING:
@@ -41,34 +44,27 @@ def html(found: PrivacyTradeoff) -> str:
 
 def gap_chart(found: PrivacyTradeoff) -> Chart:
     """A path from no privacy to the smallest epsilon, without and with the mitigation. Symbols tell the levels."""
-    metric, table = found.metric, found.table()
-    table = table.assign(x=100 * table.gap, dx=100 * table.gap_std.fillna(0), y=metric.factor * table[metric.name],
-                         dy=metric.factor * table[f"{metric.name}_std"].fillna(0)).dropna(subset=["x", "y"])
-    keys = {level: Points([math.nan], [math.nan], SYMBOLS[i % len(SYMBOLS)], 9, hollow=0 < i <= len(SYMBOLS),
-                          name=_level(found, level), colour="soft", rank=1)
-            for i, level in enumerate((NO_PRIVACY, *found.design.epsilons))}
-    marks: list[Mark] = [*keys.values()]
-    for i, mitigation in enumerate((WITHOUT, WITH)):
-        rows = table[table.mitigation == mitigation][::-1]   # so that nothing covers the run without privacy
-        marks.append(Line([*rows.x], [*rows.y], 1.5, name=translate(mitigation), hover=False, **style(i)))
-        for level, x, dx, y, dy in zip(rows.privacy, rows.x, rows.dx, rows.y, rows.dy, strict=True):
-            bars = [((max(x - dx, 0), y), (x + dx, y)), ((x, y - dy), (x, y + dy))]
-            marks += [Segments(bars, colour=COLOURS[i], opacity=0.45),
-                      replace(keys[level], x=[x], y=[y], name="", colour=COLOURS[i],
-                              tips=[numerals(f"{keys[level].name}: {x:.1f} / {y:.3g}")])]
     if found.design.criterion == CLIENTS:
         gap = translate("Mean minus worst client accuracy")
     else:
         gap = translate(CRITERIA[found.design.criterion].gap)
-    across = Axis.around(table.x + table.dx, translate("{name} (points)", name=gap), zero=True)
-    title = translate("Test accuracy (%)") if metric.name == "accuracy" else metric.title
-    up = Axis.around([*(table.y - table.dy), *(table.y + table.dy)], title)
-    if up.limits[0] < (baseline := metric.factor * found.baseline) < up.limits[1]:
-        marks.insert(0, Line(across.limits, [baseline] * 2, 1, (2, 3), name=translate("constant prediction"),
+    metric, table, seeds = found.metric, found.table(), len(found.sweep.seeds)
+    mitigations, levels = [*map(translate, table.mitigation)], [_level(found, level) for level in table.privacy]
+    axes = {"mitigation": tuple(dict.fromkeys(mitigations)), "privacy": tuple(dict.fromkeys(levels))}
+
+    def summary(of: Metric) -> SweepTable:
+        cells = map(Cell, table[of.name], table[f"{of.name}_std"], table.n * table[of.name].notna())
+        return SweepTable(axes, dict(zip(zip(mitigations, levels, strict=True), cells, strict=True)), of, seeds)
+
+    chart = scatter(summary(Metric("gap", gap, "points")), summary(metric), along=1)
+    x = replace(chart.x, title=translate("{name} (points)", name=gap))
+    y = replace(chart.y, title=translate("Test accuracy (%)")) if metric.name == "accuracy" else chart.y
+    marks = [*chart.marks]
+    if y.limits[0] < (baseline := metric.factor * found.baseline) < y.limits[1]:
+        marks.insert(0, Line(x.limits, [baseline] * 2, 1, (2, 3), name=translate("constant prediction"),
                              colour="soft", rank=2))
-    seeds = len(found.sweep.seeds)
     note = translate("Mean ± standard deviation of {n} seeds.", n=seeds) if seeds > 1 else ""
-    return Chart(across, up, marks, note=note)
+    return Chart(x, y, marks, note=note)
 
 
 def group_charts(found: PrivacyTradeoff, metric: str) -> dict[str, Chart]:

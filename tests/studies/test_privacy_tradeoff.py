@@ -45,7 +45,7 @@ def test_the_numbers_are_those_of_separate_runs(found, tmp_path):
 def test_the_figure_draws_the_tables_and_names_stay_text(found):
     traces, table = found.figure().figure.data, found.table().query(f"mitigation == '{WITH}'")
     path = next(trace for trace in traces if trace.name == WITH)
-    assert [*path.x[::-1], *path.y[::-1]] == pytest.approx([*100 * table.gap, *100 * table.accuracy])
+    assert [*path.x, *path.y] == pytest.approx([*100 * table.gap, *100 * table.accuracy])
     changes = found.groups().query("group == 'b' and metric == 'recall'").change
     assert [trace.y[0] for trace in traces if trace.name == "b"] == pytest.approx([*100 * changes])
     assert "&lt;a&gt;" in (html := found._repr_html_()) and "<a>" not in html

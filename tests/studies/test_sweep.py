@@ -8,12 +8,14 @@ from dataclasses import replace
 
 import pandas as pd
 import pytest
+from rich.console import Console
 
 import fedlab_widgets as fl
+from fedlab_widgets.cli.tables import sweep_table
 from fedlab_widgets.runs.progress import bar_console
 from fedlab_widgets.studies.sweep import Sweep, sweep
 from fedlab_widgets.studies.sweep_chart import WORST
-from fedlab_widgets.studies.sweep_grid import Grid
+from fedlab_widgets.studies.sweep_grid import Grid, by_name
 from fedlab_widgets.studies.sweep_table import cells
 
 BASE = fl.Experiment(name="swept", task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=2,
@@ -202,7 +204,8 @@ def test_losses_below_one_are_no_percentages():
 
 
 @pytest.mark.parametrize("how, said", [
-    ({"good": "best"}, "good = 'best'"), ({"read": ["loss"]}, "one metric"),
+    ({"good": "best"}, "good = 'best'"), ({"read": ["loss"]}, "one metric"), ({"x": ["loss"]}, "one metric"),
+    ({"x": "f1"}, "no column 'f1'"), ({"x": "loss"}, "no run has"), ({"x": "accuracy", "kind": "lines"}, "leave out"),
     ({"read": "f1"}, "no column 'f1'"), ({"read": "rule"}, "is not numeric"),
     ({"read": "loss"}, "no run has a value of loss"), ({"kind": "pie"}, "kind = 'pie' must be one of heatmap")])
 def test_figures_that_cannot_be_drawn(how, said):
@@ -264,12 +267,16 @@ def test_the_table_as_csv_and_latex(tmp_path):
 
 def test_several_metrics_in_one_table():
     found, both = results(RUNS.assign(loss=RUNS.accuracy)), ["accuracy", "loss"]
-    assert found.table(both).metric.tolist() == ["accuracy"] * 4 + ["loss"] * 4
-    assert found.table(both, formatted=True).iloc[1].tolist() == [
-        "lie", "20.0 ± 14.1", "60.0 ± 14.1", "0.200 ± 0.141", "0.600 ± 0.141"]
-    assert pd.read_csv(io.StringIO(found.to_csv(read=both))).shape == (2, 5)
-    assert (r"lie & 20.0 $\pm$ 14.1 & 60.0 $\pm$ 14.1 & 0.200 $\pm$ 0.141 & 0.600 $\pm$ 0.141 \\"
-            in found.to_latex(read=both))
+    table = found.table(both)
+    assert [*table] == ["attack", "rule", "accuracy", "accuracy_std", "accuracy_n", "loss", "loss_std", "loss_n",
+                        "failed"]
+    assert len(table) == 4 and table.iloc[2, 2:].tolist() == pytest.approx([0.2, 0.1414214, 2] * 2 + [0])
+    assert found.table(both, formatted=True).iloc[2].tolist() == ["lie", "mean", "20.0 ± 14.1", "0.200 ± 0.141"]
+    assert pd.read_csv(io.StringIO(found.to_csv(read=both))).shape == (4, 4)
+    assert r"lie & mean & 20.0 $\pm$ 14.1 & 0.200 $\pm$ 0.141 \\" in found.to_latex(read=both)
+    console = Console(file=io.StringIO())
+    sweep_table(found, both, console)
+    assert "lie mean 20.0 ± 14.1 0.200 ± 0.141" in " ".join(console.file.getvalue().split())
     for read in ([], ["accuracy", "f1"], 3, [["loss"]]):
         with pytest.raises(fl.BadInput):
             found.to_latex(read=read)
@@ -300,6 +307,12 @@ def test_a_summary_names_the_best_rows(tmp_path):
     found = fl.sweep(base, {"local.lr": [1e-4, 0.3], "local.batch": [32, 64]}, seeds=1, out=tmp_path, progress=False)
     assert {row for row, batch in found.summary().winners if batch == "32"} == {"0.3"}
     assert len(found.chart("accuracy", "curves").marks) == 4 and len(found.charts("accuracy", "curves")) == 2
+
+
+def test_an_empty_slot_is_named_none_unless_a_stored_sweep_has_its_folder(tmp_path):
+    assert [*by_name("fairness", [(), fl.Reweigh()], BASE, out=tmp_path)] == ["none", "reweigh"]
+    (tmp_path / "empty").mkdir()
+    assert [*by_name("fairness", [(), fl.Reweigh()], BASE, out=tmp_path)] == ["()", "reweigh"]
 
 
 def test_values_that_differ_only_in_an_argument_are_named_with_it():
