@@ -9,7 +9,8 @@ holds, it is exact, and where limits collide it says what no method can get roun
     subject to I(Z; Yhat) <= most_global,   I(Z; Yhat | S) <= most_local
 
 Such predictions may know group, label and client of everybody, so that a model that generalises will stay below; and
-it is a statement about the people in the table, not about others.
+it is a statement about the people in the table, not about others. The variant for one model sees only its predicted
+labels, so it bounds randomising those, and not thresholds on the model's scores.
 
 Source: Hamman and Dutta (2024): the program (AGLFOP), that it is convex, and the variant for one model after FACT
 (Kim et al., 2020). We know the paper by its abstract, reviews and code, and quote none of its numbers. The released
@@ -23,6 +24,7 @@ import reprlib
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import cached_property
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -30,6 +32,9 @@ from ..core.errors import BadInput
 from ..readers.user_arrays import as_array
 from .limits_solver import Program
 from .pid import MOST_GROUPS, Disparity, decompose
+
+if TYPE_CHECKING:
+    from ..drawing.figure import Figure
 
 __all__ = ["Best", "Frontier", "frontier", "limits"]
 
@@ -53,6 +58,7 @@ class Best:
         local_price: The same for the local limit.
         global_more: The percentage points actually gained by relaxing the global limit by 0.01 bit.
         local_more: The same for the local limit.
+        scope: In words, the predictions for which the bound holds.
     """
 
     accuracy: float
@@ -65,7 +71,7 @@ class Best:
     local_price: float
     global_more: float
     local_more: float
-    of_model: bool = False   # whether only what one model's answers can be turned into counts
+    scope: str
     table: np.ndarray = field(default=None, repr=False, compare=False)
 
     @cached_property
@@ -84,8 +90,7 @@ class Best:
         caps = [f"{_bits(most)} of {name} disparity" for name, most in
                 (("global", self.most_global), ("local", self.most_local)) if most < math.inf]
         within = f"Within {' and '.join(caps)}" if caps else "Without limits"
-        who = "no post-processing of this model can" if self.of_model else "no classifier can"
-        text = f"{within}, {who} exceed {self.at_most:.2f}% accuracy on these samples."
+        text = f"{within}, accuracy on these samples is at most {self.at_most:.2f}% {self.scope}."
         return (text, *(_priced(*each) for each in (
             ("global", self.most_global, self.global_price, self.global_more),
             ("local", self.most_local, self.local_price, self.local_more)) if each[1] < math.inf))
@@ -96,8 +101,7 @@ class Frontier:
     """The best accuracy on a grid of disparity limits, as `frontier` returns it.
 
     `accuracy` [n, m] has one row per value of `global_limits` [n] and one column per value of `local_limits` [m], both
-    in
-    bits. No entry is more than `gap` below the optimum. The prices [n, m] are as in `Best`.
+    in bits. No entry is more than `gap` below the optimum. The prices [n, m] and `scope` are as in `Best`.
     """
 
     global_limits: np.ndarray
@@ -105,13 +109,25 @@ class Frontier:
     accuracy: np.ndarray
     global_price: np.ndarray = field(repr=False)
     local_price: np.ndarray = field(repr=False)
-    gap: float = 0.0
+    gap: float
+    scope: str
+
+    def figure(self) -> "Figure":
+        """Draw the best accuracy as contours over both limits.
+
+        Returns:
+            The figure. Example: `fl.frontier(run).figure().save("frontier.pdf")`.
+        """
+        from .limits_figure import frontier_figure
+
+        return frontier_figure(self)
 
 
 def limits(source, most_global: float = math.inf, most_local: float = math.inf, of=None,
            each_client: bool = False) -> Best:
-    """Compute the best accuracy that any classifier can reach within limits on global and local disparity.
+    """Bound the accuracy on given samples within limits on global and local disparity.
 
+    Without `of`, the bound is that of a classifier that knows every label, so a trained model stays below it.
     Three convex programs are solved, two of them for the gain from relaxing each limit. This takes about 0.1 s for ten
     clients and 2 s for 500.
 
@@ -122,10 +138,10 @@ def limits(source, most_global: float = math.inf, most_local: float = math.inf, 
             validation samples) or an `Audit`.
         most_global: The limit on global disparity in bits; infinity for none.
         most_local: The limit on local disparity, likewise.
-        of: One model's predictions [group, label, prediction, client], or a run or `Audit`. Only randomised
-            post-processing of that model is then allowed: each group's false and true positive rates stay in the
-            parallelogram (0, 0), (fpr, tpr), (1, 1), (1 - fpr, 1 - tpr).
-        each_client: Apply that constraint within every client, as for post-processing that knows the client, instead of
+        of: One model's predictions [group, label, prediction, client], or a run or `Audit`. The bound is then for
+            randomising its predicted labels: each group's false and true positive rates stay in the parallelogram
+            (0, 0), (fpr, tpr), (1, 1), (1 - fpr, 1 - tpr). `fl.FairThresholds` uses the scores, and can exceed it.
+        each_client: Apply that constraint within every client, as for randomising by group and client, instead of
             over all clients together as in the paper. Neither feasible set contains the other: opposite errors at two
             clients can only be corrected per client.
 
@@ -141,9 +157,8 @@ def limits(source, most_global: float = math.inf, most_local: float = math.inf, 
         >>> best = limits([[[0], [50]], [[25], [25]]], most_global=0)
         >>> round(best.accuracy, 6), best.gap < 1e-6
         (0.75, True)
-        >>> print(*limits([[[0], [50]], [[25], [25]]], most_global=0.1).sentences, sep="\\n")
-        Within 0.1000 bits of global disparity, no classifier can exceed 92.17% accuracy on these samples.
-        Tightening the global limit by 0.01 bit costs at least 0.72 accuracy points; 0.01 bit more would gain 0.69.
+        >>> limits([[[0], [50]], [[25], [25]]], most_global=0.1).sentences[1]
+        'Tightening the global limit by 0.01 bit costs at least 0.72 accuracy points; 0.01 bit more would gain 0.69.'
     """
     p, program = _program(source, of, each_client)
     caps = [_cap("most_global", most_global), _cap("most_local", most_local)]
@@ -157,7 +172,7 @@ def limits(source, most_global: float = math.inf, most_local: float = math.inf, 
             prices[i] = math.inf if more[i] > NOTHING else 0.0
     table = np.stack([p * (1 - t), p * t], 2)
     table.flags.writeable = False
-    return Best(accuracy, bound - accuracy, *caps, G, L, *map(float, prices), *more, of is not None, table)
+    return Best(accuracy, bound - accuracy, *caps, G, L, *map(float, prices), *more, _scope(of, each_client), table)
 
 
 def frontier(source, global_limits=None, local_limits=None, of=None, each_client: bool = False, points: int = 10,
@@ -175,7 +190,7 @@ def frontier(source, global_limits=None, local_limits=None, of=None, each_client
         on_row: Called as `on_row(rows done, rows)` after each row of the grid. An exception from it stops the work.
 
     Returns:
-        A `Frontier`.
+        A `Frontier`, whose `figure()` draws it.
 
     Raises:
         BadInput: As `limits` does.
@@ -199,7 +214,14 @@ def frontier(source, global_limits=None, local_limits=None, of=None, each_client
     accuracy, bound, global_price, local_price = found
     # A looser limit allows whatever a tighter one does: where rounding says else, the better predictions are known.
     best = np.maximum.accumulate(np.maximum.accumulate(accuracy, 0), 1)
-    return Frontier(*axes, best, global_price, local_price, float((bound - best).max()))
+    return Frontier(*axes, best, global_price, local_price, float((bound - best).max()), _scope(of, each_client))
+
+
+def _scope(of: object, each_client: bool) -> str:
+    if of is None:
+        return "for any classifier, even one that knows every label"
+    return (f"if this model's predicted labels are randomised by group{' and client' * each_client}; thresholds on its "
+            "scores can do better")
 
 
 def tables(source) -> tuple[np.ndarray, np.ndarray | None]:

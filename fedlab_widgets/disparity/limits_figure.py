@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import numpy as np
 import pandas as pd
 import plotly.graph_objects as go
 
 from ..core.errors import BadInput
 from ..drawing.chart import BEHIND_TEXT, Axis, Chart, Contours, Label, Line, Mark, Points
+from ..drawing.figure import Figure
 from ..drawing.plotly_figure import plotly_figure
 from .limits import Frontier
 from .reading import percent
@@ -22,6 +25,15 @@ def figure(front: Frontier, path: pd.DataFrame | None = None, chosen: tuple[floa
     return plotly_figure(frontier_chart(front, path, chosen))
 
 
+def frontier_figure(front: Frontier) -> Figure:
+    """The contours alone, with a row of data for each pair of limits."""
+    grid = pd.MultiIndex.from_product([front.global_limits, front.local_limits], names=["global_limit", "local_limit"])
+    note = f"Upper bound on accuracy on these samples {front.scope}. At the square: {front.accuracy[0, 0]:.2%}."
+    chart = frontier_chart(front)   # in a printed column, the corner's label would cover those of the contours
+    chart = replace(chart, marks=[mark for mark in chart.marks if not isinstance(mark, Label)], note=note)
+    return Figure("frontier", plotly_figure(chart), grid.to_frame(index=False).assign(accuracy=front.accuracy.ravel()))
+
+
 def frontier_chart(front: Frontier, path: pd.DataFrame | None = None,
                    chosen: tuple[float, float] | None = None) -> Chart:
     """Contours over both limits. The axes are square roots of bits, since accuracy rises like them from zero.
@@ -32,12 +44,14 @@ def frontier_chart(front: Frontier, path: pd.DataFrame | None = None,
         chosen: The (global, local) limits to mark, in bits. Limits beyond the grid are marked at its edge.
 
     Raises:
-        BadInput: For a grid with one row or column, and for a path without these columns or without a round.
+        BadInput: For a grid with one row or column or an infinite limit, and a path without these columns or a round.
     """
     rows = _rounds(path)
     x, y, z = front.local_limits, front.global_limits, front.accuracy
     if min(z.shape) < 2:
         raise BadInput(f"front has {z.shape[0]} x {z.shape[1]} limits; contours need two of each; use more limits")
+    if np.inf in (x[-1], y[-1]):
+        raise BadInput("front has an infinite limit, which has no place on an axis; use finite limits")
     step = next((s for s in (0.001, 0.002, 0.005, 0.01, 0.02, 0.05) if np.ptp(z) / s <= LEVELS), 0.1)
     tips = [[f"global ≤ {g:.4f}, local ≤ {l:.4f} bits\nbest accuracy {best:.2%}"
              for l, best in zip(x, row, strict=True)] for g, row in zip(y, z, strict=True)]

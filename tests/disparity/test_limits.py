@@ -214,7 +214,7 @@ def test_post_processing_by_hand():
         best = limits(counts, *caps, of=of)
         assert best.accuracy == pytest.approx(0.75, abs=1e-7) and best.gap < 1e-6
     assert limits(counts, 0, 0).accuracy == 1
-    assert "no post-processing of this model can exceed 75.00%" in best.sentences[0]
+    assert "75.00% if this model's predicted labels are randomised by group;" in best.sentences[0]
     # A coin that looks at nothing: only one rate for both labels is in reach, and 300 of 400 are 1 in group 1.
     counts = np.array([[[200], [200]], [[100], [300]]])
     assert limits(counts, of=model(0.5, counts)).accuracy == pytest.approx((200 + 300) / 800, abs=1e-7)
@@ -305,3 +305,13 @@ def test_odd_people():
 def test_the_examples_in_the_docstrings():
     result = doctest.testmod(module)
     assert result.attempted and not result.failed
+
+
+def test_a_frontier_draws_its_grid_and_says_what_it_bounds():
+    counts = draw(1, (2, 2, 2))
+    front = frontier(counts, [0, 0.01, 0.04], [0, 0.09], of=model(0.8, counts))
+    figure = front.figure()
+    assert np.array_equal(figure.figure.data[0].z, front.accuracy) and front.scope in figure.figure._charts[0].note
+    assert figure.data.iloc[3].tolist() == [0.01, 0.09, front.accuracy[1, 1]]
+    with pytest.raises(BadInput, match="infinite"):
+        frontier(counts, [0, np.inf], [0, 0.09]).figure()

@@ -123,7 +123,7 @@ def test_the_figure_draws_its_table(folder):
     assert [*marks.what] == ["without mitigation", "with mitigation"]
     traces = {t.name: t for t in drawn.figure.data if t.name}
     assert [traces[name].x[0] for name in marks.what] == [*marks.across]
-    assert {"unattainable", "randomised post-processing"} <= traces.keys()
+    assert {"unattainable", "randomised predicted labels"} <= traces.keys()
 
 
 def test_a_tiny_group_does_not_hide_what_a_mitigation_did(folder, monkeypatch):

@@ -75,7 +75,7 @@ class Effect:
     def keys(self) -> tuple[str, str, str, str]:
         """What the marks and lines are called: before, after, at random, and where nobody can be."""
         return (translate("without mitigation"), translate("with mitigation"),
-                translate("randomised post-processing"), translate("unattainable"))
+                translate("randomised predicted labels"), translate("unattainable"))
 
     @property
     def frame(self) -> tuple[tuple[float, float], tuple[float, float]]:
@@ -104,7 +104,8 @@ class Effect:
         said.append(_change_text(RIGHT, y, up, self.clear[1]))
         if self.possible is not None:
             best = float(np.interp(across.value, *self.possible.T))
-            said.append(translate("At this gap, no classifier can exceed {best:.1f}% accuracy.", best=best))
+            said.append(translate("At this gap, even a classifier that knows every label reaches at most "
+                                  "{best:.1f}% on these samples.", best=best))
         if self.corrected is not None and closed:
             other = float(np.interp(across.value, *self.corrected.T))
             said.append(translate(RANDOM[(up.low > other) - (up.high < other) + 1], other=other))
@@ -122,9 +123,9 @@ WORST = ("The worst client's accuracy fell from {before:.1f}% to {after:.1f}%.",
 MEAN = ("Mean client accuracy fell from {before:.1f}% to {after:.1f}%.", "Mean client accuracy stayed at {after:.1f}%.",
         "Mean client accuracy rose from {before:.1f}% to {after:.1f}%.")
 # What the same gap costs without any training: less, about as much, more.
-RANDOM = ("Randomised post-processing would do better, with {other:.1f}% accuracy.",
-          "Randomised post-processing does about as well, with {other:.1f}% accuracy.",
-          "That beats randomised post-processing, which reaches {other:.1f}% accuracy.")
+RANDOM = ("Randomising the predicted labels would do better, with {other:.1f}% accuracy.",
+          "Randomising the predicted labels does about as well, with {other:.1f}% accuracy.",
+          "That beats randomising the predicted labels, which reaches {other:.1f}% accuracy.")
 
 
 def effect(run: StoredRun, before: StoredRun | None = None) -> Effect:

@@ -31,13 +31,13 @@ from ..kit.pages import Folded
 from ..kit.style import Names
 from .what_if import Strength
 
-ANY, OWN, EACH = "Any model", "This model, post-processed", "This model, post-processed per client"
+ANY, OWN, EACH = "Any model", "This model, labels randomised", "This model, labels randomised per client"
 WIDE = 700               # pixels of the map; a narrower page scrolls it
 PATIENCE = 5             # seconds that a cell waits for the map, for the picture beneath it
 POINTS, MANY = 16, 30    # of the grid along each limit; with more clients than MANY it has 10
-ABOUT = ("The highest accuracy that any classifier can reach on these samples within limits on global and local "
-         "disparity. This is an upper bound: it assumes access to each sample's label, group and client, so a trained "
-         "model will stay below it. Nothing is trained here.")
+ABOUT = ("An upper bound on accuracy on these samples, within limits on global and local disparity. For any model, it "
+         "assumes access to each sample's label, group and client, so a trained model will stay below it. Nothing is "
+         "trained here.")
 WORDS = {
     "the limits": Word(
         "The most information that predictions may carry about the group, in bits: over all samples (global) and "
@@ -45,11 +45,11 @@ WORDS = {
         "Global 0 and local 1: demographic parity holds overall, while individual clients may violate it.",
         "Set one of them to 0: does that cost as much accuracy as setting both?"),
     "classifier": Word(
-        "Any model: all possible predictions. This model, post-processed: the run's predictions, flipped at random "
-        "with probabilities that depend on the group, so the false and true positive rates stay within the model's ROC "
-        "parallelogram. Per client: the probabilities may also depend on the client, and each client's rates stay "
-        "within its own parallelogram.",
-        "Post-processing cannot raise a model with 10% false and 60% true positives to 90% true positives at the same "
+        "Any model: all possible predictions. This model, labels randomised: the run's predicted labels, flipped at "
+        "random with probabilities that depend on the group, so the false and true positive rates stay within the "
+        "model's ROC parallelogram. Per client: the probabilities may also depend on the client, and each client's "
+        "rates stay within its own parallelogram. Thresholds use the model's scores, and can do better than both.",
+        "Randomising cannot raise a model with 10% false and 60% true positives to 90% true positives at the same "
         "false positive rate.",
         "Switch between them to see how much accuracy is lost by starting from this model."),
     "the map": Word(
@@ -100,7 +100,8 @@ class LimitsPanel(w.VBox):
 
     Args:
         people: Sample counts, shape [group, label, client].
-        of: A model's prediction counts, shape [group, label, prediction, client]. Enables the post-processing bounds.
+        of: A model's prediction counts, shape [group, label, prediction, client]. Enables the bounds for randomising
+            its predicted labels.
         path: A run's trajectory on the same samples, with the columns `round`, `global_disparity`, `local_disparity`
             and `accuracy`.
 
@@ -321,7 +322,7 @@ def standing(best: Best, stands: pd.Series | None, whose: str = ANY) -> tuple[st
     over = [f"its {name} disparity by {bits(found - most)} bits" for name, found, most in (
         ("global", stands.global_disparity, best.most_global), ("local", stands.local_disparity, best.most_local))
         if found > most]
-    way = "at the same disparities" if whose == ANY else "with post-processing"
+    way = "at the same disparities" if whose == ANY else "by randomising its predicted labels"
     return (f"After round {stands['round']:.0f} the run has {percent(stands.accuracy, 2)} accuracy on these samples, "
             f"with {bits(stands.global_disparity)} bits of global and {bits(stands.local_disparity)} of local "
             f"disparity; {way} the best achievable accuracy is {percent(stands.best, 2)}.",

@@ -224,7 +224,7 @@ def test_standing_says_what_is_over():
     first, second = (line.replace("\u00a0", " ") for line in standing(best, at))
     assert "After round 3 the run has 80.00% accuracy" in first and "achievable accuracy is 95.00%" in first
     assert second == "It exceeds the limits: its global disparity by 0.0020 bits."
-    assert "with post-processing" in standing(best, at, OWN)[0]
+    assert "randomising" in standing(best, at, OWN)[0]
 
 
 def test_what_has_no_limits_is_refused_in_words(tmp_path):
