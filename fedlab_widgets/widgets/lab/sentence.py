@@ -21,6 +21,7 @@ from ...runs.report.run_metrics import BALANCED, DISPARITIES, GAPS, ON_TEST_SET,
 DIRECTIONS = ("upload_mb", "download_mb")
 BYTES = (*DIRECTIONS, "megabytes")
 MAX_AMOUNTS = 3  # changes whose size is stated; the plots have the values themselves
+MATERIAL = 5  # tolerances, which makes 2.5 points of a fraction and 5% of any other value
 
 
 class Clause(NamedTuple):
@@ -43,7 +44,7 @@ class Sentence(NamedTuple):
 
 
 def sentence(difference: Difference, run: Record, criterion: str = "parity", also: Collection[str] = ()) -> Sentence:
-    """State the leading metrics, and those of the worst client, the gap, privacy and bytes that clearly differ.
+    """State the leading metrics, and material changes of the worst client, the gap, privacy and bytes.
 
     What no single metric shows comes first. Then come the gains, what did not clearly change, and the costs.
 
@@ -56,26 +57,32 @@ def sentence(difference: Difference, run: Record, criterion: str = "parity", als
     Returns:
         The sentence, in the language that is spoken.
     """
+    if difference.obstacle:
+        return Sentence([Clause("", translate("no verdict"))], [difference.obstacle])
     difference = _with_total_bytes(difference)
-    names = [] if difference.obstacle else _stated_metrics(difference, criterion, also)
+    names = _stated_metrics(difference, criterion, also)
     # ε is stated with its unit even if it is not compared.
     unjudged = [name for name in names if name in difference.withheld and name != "epsilon"]
-    judged = [name for name in names if name not in unjudged]
-    remarks = [
+    clauses = [
         *(_unjudged_clause(difference.effects[name], run) for name in unjudged),
-        *(() if difference.obstacle else _constant_clauses(difference)),
+        *_constant_clauses(difference),
         *(Clause("", finding, is_finding=True) for finding in difference.findings),
+        *_gains_then_costs(_verdicts(difference, [name for name in names if name not in unjudged], run), difference),
     ]
-    moved = [name for name in judged if name != ROUNDS_TO_TARGET and difference.effects[name].direction]
-    clauses = [_clause(difference, name, run, name not in moved[MAX_AMOUNTS:]) for name in judged]
-    if difference.constant[1] or _attack_persists(difference, run):
-        clauses = list(map(_unpraised, clauses))
-    elif "worse" in map(difference.verdicts.get, BALANCED):  # other scores then rise because a class is ignored
-        clauses = [_unpraised(clause) if clause.metric not in TOTALS else clause for clause in clauses]
     shared = [name for name in names if not math.isnan(difference.effects[name].difference)]
-    reasons = [difference.obstacle, *map(difference.withheld.get, (*shared, "worst_client"))]
-    clauses = [*remarks, *_gains_then_costs(clauses, difference)] or [Clause("", translate("no verdict"))]
-    return Sentence(clauses, list(dict.fromkeys(filter(None, reasons))))
+    reasons = dict.fromkeys(filter(None, map(difference.withheld.get, (*shared, "worst_client"))))
+    return Sentence(clauses or [Clause("", translate("no verdict"))], list(reasons))
+
+
+def _verdicts(difference: Difference, names: list[str], run: Record) -> list[Clause]:
+    """A clause for each metric. A gain is not praised if the model is of no use."""
+    moved = [name for name in names if name != ROUNDS_TO_TARGET and difference.effects[name].direction]
+    clauses = [_clause(difference, name, run, name not in moved[MAX_AMOUNTS:]) for name in names]
+    if difference.constant[1] or _attack_persists(difference, run):
+        return list(map(_unpraised, clauses))
+    if "worse" in map(difference.verdicts.get, BALANCED):  # other scores then rise because a class is ignored
+        return [clause if clause.metric in TOTALS else _unpraised(clause) for clause in clauses]
+    return clauses
 
 
 def _gains_then_costs(clauses: list[Clause], difference: Difference) -> list[Clause]:
@@ -92,17 +99,23 @@ def _unpraised(clause: Clause) -> Clause:
 
 
 def _stated_metrics(difference: Difference, criterion: str, also: Collection[str]) -> list[str]:
-    effects, verdicts = difference.effects, difference.verdicts
+    effects = difference.effects
     gap = f"{criterion}_gap" if f"{criterion}_gap" in effects else "group_gap"
-    candidates = ("epsilon",) if difference.constant[1] else ("worst_client", gap, "epsilon", *BYTES)
-    further = [name for name in candidates if verdicts.get(name) in ("better", "worse")]
-    if "epsilon" in difference.withheld:  # another protected unit is a change, although neither is better
-        further.append("epsilon")
-    names = [
-        name for name in dict.fromkeys([ROUNDS_TO_TARGET, *difference.leading, *also, *further]) if name in effects
-    ]
+    tile = gap if gap in effects else "worst_client"
+    further = [name for name in ("worst_client", gap, "epsilon", *BYTES) if _is_material(difference, name, tile)]
+    names = dict.fromkeys([ROUNDS_TO_TARGET, *difference.leading, *also, *further])
     # A personalised model is not meant for the global test set.
-    return [name for name in names if effects[name].metric.about != ON_TEST_SET]
+    return [name for name in names if name in effects and effects[name].metric.about != ON_TEST_SET]
+
+
+def _is_material(difference: Difference, name: str, tile: str) -> bool:
+    """A change of the disparity `tile` counts if it is clear or large. Bytes are exact, so only their size counts."""
+    if name in difference.withheld:
+        return name == "epsilon"  # another protected unit is a change, although neither is better
+    if (effect := difference.effects.get(name)) is None or (name == "worst_client" and difference.constant[1]):
+        return False
+    is_large = abs(effect.difference) > MATERIAL * effect.tolerance
+    return is_large if name in BYTES else bool(effect.direction) or (is_large and name == tile)
 
 
 def _with_total_bytes(difference: Difference) -> Difference:
@@ -137,10 +150,9 @@ def _constant_clauses(difference: Difference) -> Iterator[Clause]:
     before, after = difference.constant
     if after and before == after:
         yield Clause("", translate("each model {finding}", finding=after), is_finding=True)
-        return
-    if after:
+    elif after:
         yield Clause("", translate("the model {finding}", finding=after), is_finding=True)
-    if before:
+    if before and before != after:
         yield Clause("", translate("the reference {finding}", finding=before))
 
 
@@ -160,9 +172,8 @@ def _clause(difference: Difference, name: str, run: Record, has_amount: bool) ->
     if name == "epsilon":
         return Clause(name, _privacy_text(difference.guarantees[1], effect.after), effect.before != effect.after, good)
     if name == ROUNDS_TO_TARGET:
-        return Clause(
-            name, translate("convergence was faster") if good else translate("convergence was slower"), True, good
-        )
+        text = translate("convergence was faster") if good else translate("convergence was slower")
+        return Clause(name, text, True, good)
     text = _change_text(effect, _label(effect.metric, run), has_amount)
     if difference.seeds > 1 and name not in TOTALS and math.isfinite(effect.margin):
         low, high = (numerals(effect.metric.format(end, change=True)) for end in (effect.low, effect.high))
@@ -170,12 +181,10 @@ def _clause(difference: Difference, name: str, run: Record, has_amount: bool) ->
     if name in DISPARITIES and good is not None and DISPARITIES.isdisjoint(difference.leading):
         # A model that learns less also tells the groups apart less.
         quality = difference.effects.get(difference.quality)
-        if quality and (quality.direction or quality.exceeds_tolerance):
-            has_improved = quality.gain > 0
-            if good and not has_improved:
+        if quality and (quality.direction or quality.exceeds_tolerance) and good != (quality.gain > 0):
+            if good:
                 return Clause(name, translate("{change} as the model scored worse", change=text))
-            if has_improved and not good:
-                return Clause(name, translate("{change} as the model scored better", change=text))
+            return Clause(name, translate("{change} as the model scored better", change=text))
     return Clause(name, text, bool(effect.direction), good)
 
 

@@ -26,6 +26,7 @@ class SetupNotice:
     def __init__(self, lab: LabState, makes_offers: bool) -> None:
         self._lab, self._settings, self._makes_offers = lab, lab.settings, makes_offers
         self._message: tuple[Choices | None, str, str, list[Offer]] = None, "", "", []  # for, kind, text, buttons
+        self._once_trained = self._message
         self._buttons: list[Offer] = []
         lab.observe(self._tell_replaced, "replaced")
 
@@ -33,19 +34,21 @@ class SetupNotice:
         """Say something of the present settings. Undo returns to the choices given."""
         back = [Offer(translate("Undo"), partial(self._settings.restore, undo))] if undo else []
         self._message = self._settings.choices, "note" if text else "", text, [*back, *buttons] if text else []
+        self._once_trained = self._message
 
     def fail(self, text: str) -> None:
-        self._message = self._settings.choices, "error", text, []
+        self._message = self._once_trained = self._settings.choices, "error", text, []
 
     def tell_choice(self, also: str, before: Choices, former: Experiment | None) -> None:
         """Say what else a choice has changed, and advise more clients for a mechanism that `former` did not have."""
-        e = self._settings.experiment
+        e, text, buttons = self._settings.experiment, "", []
         if former and type(former.privatise) is not type(e.privatise) and (advice := more_clients(e)):
-            count = advice[1]["partition.clients"]
-            text = f"{also} {translate('With so few clients, the noise dominates the updates.')}".strip()
-            self.tell(text, Offer(translate("Use {n:,} clients", n=count), partial(self._fix, advice[1])), undo=before)
-        else:
-            self.tell(also, undo=before)
+            text = translate("With so few clients, the noise dominates the updates.")
+            label = translate("Use {n:,} clients", n=advice[1]["partition.clients"])
+            buttons = [Offer(label, partial(self._fix, advice[1]))]
+        self.tell(f"{also} {text}".strip(), *buttons, undo=before)
+        # The sentence of the comparison then says what has changed.
+        self._once_trained = self._settings.choices, "note" if text else "", text, buttons
 
     def act(self, label: object) -> None:
         """Press a button. One that has gone since it was drawn does nothing."""
@@ -56,7 +59,7 @@ class SetupNotice:
     def content(self, is_loaded: bool) -> dict[str, Any]:
         """What the page draws. Conflicts and offers need the parts and the data, so they wait until it `is_loaded`."""
         lab, e = self._lab, self._settings.experiment
-        about, kind, text, buttons = self._message
+        about, kind, text, buttons = self._once_trained if lab.subject.run else self._message
         more: dict[str, str] = {}
         if about is not self._settings.choices:
             kind, text, buttons = "", "", []

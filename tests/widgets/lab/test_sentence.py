@@ -67,7 +67,7 @@ def side(record):
 @pytest.mark.parametrize(
     ("effects", "leading", "expected"),
     [
-        ({"accuracy": FLAT, "worst_client": (0.85, 0.71, 0.3)}, 1, [None]),
+        ({"accuracy": FLAT, "worst_client": (0.85, 0.71, 0.3), "parity_gap": FLAT}, 1, [None]),
         ({"accuracy": UP, "worst_client": DOWN, "odds_gap": UP}, 1, [True, False]),
         ({"accuracy": FLAT, "parity_gap": DOWN}, 1, [None, True]),
         ({"accuracy": DOWN, "parity_gap": DOWN}, 1, [False, None]),
@@ -76,11 +76,34 @@ def side(record):
         ({"parity_gap": DOWN, "accuracy": DOWN}, 2, [True, False]),
     ],
 )
-def test_only_clear_effects_follow_the_leading_ones_and_are_coloured(records, effects, leading, expected):
+def test_only_clear_effects_are_coloured(records, effects, leading, expected):
     difference = with_effects(records["plain"], effects, leading=tuple(effects)[:leading])
     assert colours(sentence(difference, records["plain"])) == sorted(
         zip(effects, expected, strict=False), key=lambda pair: pair[1] is not True
     )
+
+
+@pytest.mark.parametrize(
+    ("effects", "expected"),
+    [
+        ({"parity_gap": (0.095, 0.311, 0.3)}, [("parity_gap", ["21.6"], False)]),
+        ({"parity_gap": (0.302, 0.105, 0.3)}, [("parity_gap", ["19.7"], False)]),
+        ({"parity_gap": (0.172, 0.19, 0.03)}, []),
+        ({"parity_gap": (0.172, 0.19, 0.01)}, [("parity_gap", ["1.8"], True)]),
+        ({"worst_client": (0.85, 0.71, 0.3)}, [("worst_client", ["14.0"], False)]),  # the tile, without groups
+        ({"upload_mb": (5, 4.93, 0), "download_mb": (5, 5, 0)}, []),
+        ({"upload_mb": (5, 4.5, 0), "download_mb": (5, 5, 0)}, [("upload_mb", ["10"], True)]),
+    ],
+)
+def test_a_tile_is_stated_if_it_changed_materially(records, effects, expected):
+    said = sentence(with_effects(records["plain"], effects), records["plain"])
+    found = [(each.metric, re.findall(r"[\d.]+", each.text), each.is_finding) for each in said.clauses if each.metric]
+    assert found == expected
+
+
+def test_a_small_change_is_stated_if_it_is_the_aim(records):
+    difference = with_effects(records["plain"], {"upload_mb": (5, 4.9, 0)}, leading=("upload_mb",))
+    assert colours(sentence(difference, records["plain"])) == [("upload_mb", True)]
 
 
 def test_gains_come_before_costs_and_only_three_changes_have_a_size(records):

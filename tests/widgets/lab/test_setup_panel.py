@@ -183,6 +183,15 @@ def test_what_a_choice_also_changed_can_be_undone(screen):
 
 
 @pytest.mark.slow
+def test_once_trained_only_the_sentence_says_what_a_choice_adjusted(screen):
+    s = screen(DIGITS.changed(rounds=1))
+    s.set(epsilon=3)
+    assert s.notice["actions"] == ["Undo"]
+    s.start()
+    assert not s.notice["text"] and not s.notice["actions"]
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["fedprox", "fedntd"])
 def test_dp_sgd_comes_and_goes_beneath_the_method(screen, name):
     s = screen(fl.Experiment(task=fl.Digits(), partition=fl.IID()))
