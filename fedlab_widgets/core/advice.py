@@ -7,8 +7,9 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 
 from .context import set_to
+from .language import translate
 
-Wordings = Mapping[str, Callable[..., str]]  # by subject; each takes that subject's facts as keywords
+Wordings = Mapping[str, str | Callable[..., str]]  # by subject: a sentence to translate, or a function of the facts
 
 _wordings: ContextVar[Wordings] = ContextVar("advice")
 
@@ -16,12 +17,14 @@ _wordings: ContextVar[Wordings] = ContextVar("advice")
 def advice(subject: str, in_python: str, **facts: object) -> str:
     """The fix in a message: `in_python`, unless a screen is `advising` and has its own words for the subject.
 
-    >>> with advising({"kind": lambda: "set Task to Regression"}):
+    >>> with advising({"kind": "set Task to Regression"}):
     ...     advice("kind", "set kind="), advice("test", "set test=")
     ('set Task to Regression', 'set test=')
     """
     wording = _wordings.get({}).get(subject)
-    return in_python if wording is None else wording(**facts)
+    if wording is None:
+        return in_python
+    return wording(**facts) if callable(wording) else translate(wording, **facts)
 
 
 @contextmanager

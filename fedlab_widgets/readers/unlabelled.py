@@ -9,6 +9,7 @@ from typing import Any
 
 import numpy as np
 
+from ..core.advice import advice
 from ..core.errors import BadInput
 from ..core.identifiers import match
 
@@ -40,8 +41,8 @@ def marker_notes(classes: Collection[str], unlabelled: Any) -> list[str]:
     marker = match(-1, negative) or match(-100, negative)
     if unlabelled is False or marker is None or len(negative) > 1 or len(classes) < 3:
         return []
-    return [f"the label {marker} is a class of its own, but often marks unlabelled samples; declare them with "
-            f"unlabelled={marker}, or confirm the class with unlabelled=False"]
+    fix = advice("unlabelled", f"declare them with unlabelled={marker}, or confirm the class with unlabelled=False")
+    return [f"the label {marker} is a class of its own, but often marks unlabelled samples; {fix}"]
 
 
 def links(labelled: np.ndarray, unlabelled: np.ndarray, values: Mapping[str, Any],

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from ...core.advice import advice
 from ...core.errors import BadInput
 from ...core.identifiers import alike
 from ...core.spec.keywords import keyword_hints
@@ -38,7 +39,7 @@ if TYPE_CHECKING:
 LARGEST_SIDE = 1024  # pixels
 SPLITS = ("test", "validation")
 SPLIT_BY = ("split_by_time", "split_by_id")
-UNUSED_TABLE = "a table, whose columns can be named with label=, group=, client= and split_by_id="
+TABLE_ARGUMENTS = ", whose columns can be named with label=, group=, client= and split_by_id="
 
 
 @keyword_hints("kind", "loss", "metrics", "positive")
@@ -300,7 +301,7 @@ def _report(made: TableTask, found: Pictures, rows: PhotoRows | None) -> None:
     if rows:
         left_out.pop(rows.file_name, None)
     elif _files(found):
-        left_out |= dict.fromkeys(tables, UNUSED_TABLE)
+        left_out |= dict.fromkeys(tables, "a table" + advice("no control", TABLE_ARGUMENTS))
     others = dict.fromkeys([*(rows.notes if rows else ()), *made.notes])
     notes = [*found.notes, *map(as_sentence, others)]
     samples = made.split.samples

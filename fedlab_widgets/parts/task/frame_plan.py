@@ -325,14 +325,15 @@ def _feature_columns(
     if len(refused) == 1:
         raise next(iter(refused.values()))
     if refused:
-        fix = advice("exclude", f"leave them out with exclude={[*refused]}", columns=refused)
+        fix = advice("exclude", f"leave them out with exclude={[*refused]}", columns=listed(map(repr, refused)))
         raise BadInput(
             f"{len(refused)} columns cannot become features, because they contain IDs, names or free text: {fix}"
         )
     kinds = {name: kind for name, kind in found.items() if not kind.useless}
     widths = {name: len(kind.features) for name, kind in kinds.items()}
     if not (features := sum(widths.values())):
-        fix = advice("include", f"keep one that seems to identify persons with include={[*personal]}", columns=personal)
+        fix = f"keep one that seems to identify persons with include={[*personal]}"
+        fix = advice("include", fix, columns=listed(map(repr, personal)))
         raise BadInput("no feature columns are left; exclude fewer columns" + (f", or {fix}" if personal else ""))
     widest = [f"{name!r} makes {widths[name]}" for name in sorted(widths, key=lambda name: -widths[name])[:3]]
     work = f"training on {len(rows):,} rows of {features:,} features"
@@ -341,7 +342,7 @@ def _feature_columns(
 
 
 def _why_personal(name: Any) -> str:
-    fix = advice("include", f"pass include=[{name!r}]", columns=[name])
+    fix = advice("include", f"pass include=[{name!r}]", columns=repr(name))
     return f"it seems to identify persons (to keep it, {fix})"
 
 
@@ -369,10 +370,8 @@ def _lost_clients(table: Table, used: np.ndarray) -> Iterator[str]:
 def _doubts(role: str, name: Any, values: Values, column: pd.Series) -> Iterator[str]:
     """Warnings about clients, groups or classes that may not be what the user means."""
     if column.dtype.kind == "f" and column.abs().max() >= 2.0 ** (24 if column.dtype.itemsize == 4 else 53):
-        yield (
-            f"column {name!r} contains long IDs as floats, which may have merged some; read it as text, for example "
-            f"with dtype={{{name!r}: str}}"
-        )
+        how = advice("no control", f", for example with dtype={{{name!r}: str}}")
+        yield f"column {name!r} contains long IDs as floats, which may have merged some; read it as text{how}"
     if values.different.dtype.kind != "U":
         return
     names = values.different.tolist()

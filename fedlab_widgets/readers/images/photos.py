@@ -10,12 +10,14 @@ from typing import Any
 
 import numpy as np
 
+from ...core.advice import advice
 from ...core.errors import BadInput
 from ..features.raw_inputs import RawInputs
 from .image_files import upright
 
 # A task's array [n, 32] with the SHA-256 of each original. Its fingerprint leaves it out, as earlier versions had none.
 DIGESTS = "photo_digests"
+READ_AGAIN = "call fl.from_folder again"
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +35,7 @@ class Photo:
         """Its bytes. Raises BadInput if the file has changed."""
         content = _content(self.source)
         if hashlib.sha256(content).digest() != self.digest:
-            raise BadInput(f"{self.source!s} has changed since the task was made; call fl.from_folder again")
+            raise BadInput(f"{self.source!s} has changed since the task was made; {advice('data', READ_AGAIN)}")
         return content
 
 
@@ -49,7 +51,8 @@ def photo_inputs(
 
     def read(positions: np.ndarray) -> Iterator[Any]:
         if (known := photos()) is None:
-            raise BadInput("the features are not cached, and run folders hold no originals; call fl.from_folder first")
+            fix = advice("data", READ_AGAIN)
+            raise BadInput(f"the features are not cached, and run folders hold no originals; {fix}")
         for i in positions:
             yield upright(known[ordered[i]].content(), bits)
 
@@ -60,5 +63,5 @@ def _content(source: Path | bytes) -> bytes:
     try:
         return source if isinstance(source, bytes) else source.read_bytes()
     except OSError as error:
-        fix = "restore it, or call fl.from_folder again"
+        fix = f"restore it, or {advice('data', READ_AGAIN)}"
         raise BadInput(f"{source!s} can no longer be read ({error.strerror}); {fix}") from None

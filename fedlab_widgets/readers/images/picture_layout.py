@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from ...core.advice import advice
 from ...core.errors import BadInput
 from ..splits import held_out, split_of
 from .image_files import KINDS
@@ -43,7 +44,7 @@ def arranged(folder: Path, files: Sequence[File], labelled: bool = True
         raise BadInput(f"path = {folder.name!r}: its images are "
                        + (f"{depth} folders deep" if depths else "not in class folders")
                        + "; put them into one folder per class (cats/1.png), or per client and class (hospital "
-                         "A/cats/1.png), or name a table's column with their classes as label=")
+                         "A/cats/1.png), or " + advice("label", "name a table's column with their classes as label="))
     places = []
     for file, steps in folders.items():
         if len(steps) == depth or len(steps) == 1 and splits.get(file, "train") != "train":

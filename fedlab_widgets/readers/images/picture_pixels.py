@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from ...core.advice import advice
 from ...core.machine import processors
 from ...core.watched import watched
 from .image_files import opened, pixels
@@ -78,9 +79,9 @@ def decode(folder: Path, sources: Sequence[Source], options: ReadOptions) -> Dec
         notes.append(f"{_images_have(animated)} several frames, and the first is used.")
     if deep and bits and not options.bits:
         notes.append(f"{_images_have(len(deep))} 16-bit values, of which {bits} bits are in use: {2 ** bits - 1:,} is "
-                     "white. Set bits= to choose another range.")
-    resized = "They were resized to that size; set size= to choose another. fl.Pretrained reads the originals."
-    facts = [resized] if sizes - {size} else []
+                     "white." + advice("no control", " Set bits= to choose another range."))
+    how = advice("no control", "; set size= to choose another. fl.Pretrained reads the originals")
+    facts = [f"They were resized to that size{how}."] if sizes - {size} else []
     return Decoded(x, used, failed, bits, facts, notes, [Photo.of(sources[i]) for i in used])
 
 

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import torch
 
+from ...core.advice import advice
 from ...core.data.client_data import held_out_together
 from ...core.errors import BadInput
 from .. import splits
@@ -16,10 +17,7 @@ from . import own_hashes
 from .sample_table import SampleTable, gap_note, gaps_in
 
 SHORTEST_BLOCK = 10  # consecutive samples of a class, on average, from which the classes come in blocks
-WITHIN_CLASSES = (
-    "the classes come in blocks, so the latest samples would lack some; the latest of each class are held out instead. "
-    "For one cutoff, pass a mask as test="
-)
+WITHIN_CLASSES = "the classes come in blocks, so the latest samples would lack some; each class's latest are held out"
 
 
 @dataclass(frozen=True, eq=False)
@@ -152,7 +150,8 @@ def _cut_within_classes(samples: SampleTable, client: np.ndarray, is_test: np.nd
     """The samples with times that run within each client's classes, if the cut `is_test` by plain times needs that."""
     if not (is_test.any() and _needs_cut_by_class(samples, client, is_test)):
         return None
-    return replace(samples, time=_times_within_classes(samples, client)).noting(WITHIN_CLASSES)
+    note = WITHIN_CLASSES + advice("no control", ". For one cutoff, pass a mask as test=")
+    return replace(samples, time=_times_within_classes(samples, client)).noting(note)
 
 
 def _with_masks(table: SampleTable, splitting: Splitting) -> SampleTable:

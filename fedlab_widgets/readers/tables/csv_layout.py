@@ -101,7 +101,7 @@ class CsvFile:
             repeated = [cell.casefold() for cell in first] == [clean(str(name)).casefold() for name in names]
             self.has_header = repeated or _is_header(first, rest)
             if self.has_header and not repeated:
-                self.notes.append(f"the first line ({', '.join(first)!r:.60}) is a header, which names= replaces")
+                self.notes.append(f"the first line ({', '.join(first)!r:.60}) is a header, which your names replace")
         above = self.records[:start + self.has_header]
         self.skip = self._first_line + (above[-1].end if above else 0)
         self.rows = self.records[len(above):]

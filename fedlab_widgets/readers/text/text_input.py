@@ -8,6 +8,7 @@ from typing import Any
 
 import numpy as np
 
+from ...core.advice import advice
 from ...core.data.targets import MOST_LABELS, is_continuous
 from ...core.errors import BadInput
 from ...core.identifiers import NUMBER, identifiers, spell
@@ -171,8 +172,8 @@ def _doubts(labels: list[str], unlabelled: Any) -> Iterator[str]:
     numbers = np.array([float(name.replace(",", ".")) for name in distinct if NUMBER.fullmatch(name)])
     some = f"{len(distinct):,} distinct values ({', '.join(distinct[:3]):.60}, …)"
     if is_continuous(numbers):
-        raise BadInput(f"labels has {some} and is continuous; bin it with pandas.cut, or pass the texts to "
-                       'fl.from_texts with kind="regression"')
+        raise BadInput(f"labels has {some} and is continuous; " + advice(
+            "bins", 'bin it with pandas.cut, or pass the texts to fl.from_texts with kind="regression"'))
     if len(distinct) > max(MOST_LABELS, len(labels) / 2) or len(distinct) > 2 and (numbers % 1).any():
         yield f"labels has {some}, and each is a separate class; bin them if they are scores"
     words = [name for name in distinct if not NUMBER.fullmatch(name)]

@@ -10,10 +10,12 @@ from ...core.errors import BadInput
 from ...parts.task.arrays import Arrays
 from ...parts.task.frame_plan import MOST_LABELS
 from ...parts.task.texts import from_texts
+from ...readers.text.tokenizer import portable_name, tokenizer_of
 
 if TYPE_CHECKING:
     import pandas as pd
 
+MODEL = "Pretrained model"
 FEWEST_WORDS, SAMPLE = 5, 1000  # of a typical text; and the rows that are looked at
 
 
@@ -45,6 +47,7 @@ def text_task(
 ) -> Arrays:
     """The task, tokenised for a model. `roles` are the panel's arguments for `from_frame`."""
     described(frame, text, roles["outcome"])
+    tokenizer_of(MODEL, portable_name(MODEL, model))  # so that a refusal names the control
     given = {"column": text, "labels": roles["outcome"], "client": roles["client"], "group": roles["sensitive"]}
     columns: dict[str, Any] = {role: str(column) for role, column in given.items() if column is not None}
     used = frame.rename(columns=str)[[*dict.fromkeys(columns.values())]]

@@ -68,7 +68,7 @@ def test_an_unnamed_first_column_or_too_few_names_are_refused():
 def test_names_replace_a_header():
     assert cells(read(text([HEADER, *ROWS]), names=HEADER)[0]) == [HEADER, *ROWS]
     frame, said = read(text([HEADER, *ROWS]), names=list("abcd"))
-    assert cells(frame) == [list("abcd"), *ROWS] and "is a header, which names= replaces" in said
+    assert cells(frame) == [list("abcd"), *ROWS] and "is a header, which your names replace" in said
 
 
 @pytest.mark.parametrize("first", ["32,?,.7", "1e3,NA,2021-01-02", "-1,,0"])

@@ -5,8 +5,11 @@ import re
 
 import pandas as pd
 import pytest
+from PIL import Image
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.advice import advice, advising
+from fedlab_widgets.core.language import speaking
 from fedlab_widgets.parts.task.arrays import rows_of
 from fedlab_widgets.readers.tables.frame_columns import values_of
 from fedlab_widgets.widgets.data import data_html, guess_columns
@@ -14,6 +17,7 @@ from fedlab_widgets.widgets.data.own_data import YourFile
 from fedlab_widgets.widgets.kit.field_types import NOTHING
 from fedlab_widgets.widgets.state.settings.partition_preview import preview_of
 from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
+from fedlab_widgets.widgets.state.settings.screen_advice import ON_SCREEN
 from fedlab_widgets.widgets.state.settings.trial import tried
 from tests.widgets.data.test_client_files import upload
 
@@ -70,10 +74,38 @@ def test_a_file_is_shown_and_its_other_columns_are_guessed(panel):
 def test_advice_names_the_panels_controls_and_pythons_names_arguments(panel):
     frame = PEOPLE.drop(columns=["patient_id", "note"]).assign(year=range(60), name=[f"Ann B{i}" for i in range(60)])
     sent(panel, "people.csv", frame.to_csv(index=False).encode())
-    advice = text(panel.counts)
-    assert "=" not in advice and panel.split.description in advice and "Exclude" in advice
+    said = text(panel.counts)
+    assert "=" not in said and panel.split.description in said and "Exclude" in said
     with pytest.warns(UserWarning, match="include=.*split_by_time="):
         fl.from_frame(frame, "readmitted")
+
+
+def test_advice_on_libsvm_photos_and_texts_names_no_argument(panel, tmp_path):
+    upload(panel.chooser, {"a.txt": b"1 1:0.5 3:1\n0 2:1.5\n" * 10})
+    said = [text(panel.chooser.status)]
+    for i in range(90):
+        (folder := tmp_path / f"deep/{i % 2}/c{i % 3}/d{i % 5}").mkdir(parents=True, exist_ok=True)
+        Image.new("I;16", (8 + i, 8), 100 * i).save(folder / f"{i}.png")
+    panel.chooser.status.guarded(lambda: panel.chooser.read(tmp_path / "deep"))
+    said.append(text(panel.chooser.status))
+    panel.chooser.status.guarded(lambda: panel.chooser.read(tmp_path / "deep/0"))
+    said.append(str(panel.photos.task().report))
+    reviews = pd.DataFrame({"review": [f"this is text {i} of many" for i in range(30)], "mood": [0, 1] * 15})
+    sent(panel, "reviews.csv", reviews.to_csv(index=False).encode(), "mood")
+    panel.model.value = ""
+    panel.status.guarded(panel.use)
+    said.append(text(panel.status))
+    for each, word in zip(said, ("CSV", "Target", "resized", panel.model.description), strict=True):
+        assert word in each and not re.search(r"\w=|fl\.", each), each
+
+
+def test_advice_is_translated():
+    with advising(ON_SCREEN):
+        for subject in ON_SCREEN.keys() - {"no control"}:
+            facts = {"removals": [{"privatise": None}]} if subject == "removal" else {"columns": "'age'"}
+            with speaking("de"):
+                german = advice(subject, "", **facts)
+            assert german != advice(subject, "", **facts)
 
 
 def test_a_refused_choice_and_missing_data_name_their_menus():

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from ....core.advice import Wordings
-from ....core.language import translate_label
+from ....core.language import translate, translate_label
 from ....core.text import listed
 
 
@@ -13,23 +13,28 @@ def _removal(removals: Sequence[Mapping[str, None]]) -> str:
     from .main_controls import CONTROLS  # which needs `trial`, and that needs this module
 
     labels = {key: translate_label(label) for key, (label, _) in CONTROLS.items()}
-    return "change " + " or ".join(listed(labels.get(slot, slot) for slot in removal) for removal in removals)
+    ways = [listed(labels.get(slot, slot) for slot in removal) for removal in removals]
+    return translate("change {settings}", settings=f" {translate('or')} ".join(ways))
 
 
 # By the subject that `advice` is given, which is the argument that Python code would set.
 ON_SCREEN: Wordings = {
     "removal": _removal,
-    "data": lambda: "load the file again with “Your file…” in the Dataset menu, or run the cell that reads the data",
-    "split_by_time": lambda: "choose “By time” under Test split, unless the samples are independent",
-    "split_by_id": lambda: "choose “By ID” under Test split, unless the samples are independent",
-    "exclude": lambda columns: f"tick {listed(map(repr, columns))} under Exclude",
-    "include": lambda columns: f"untick {listed(map(repr, columns))} under Exclude",
-    "texts": lambda: "set Task to Text classification",
-    "kind": lambda: "set Task to Regression",
-    "test": lambda: "load a folder with a file of training samples and one of test samples, named train and test",
-    "join": lambda: "Merge the tables into one file, or leave that table out",
-    "columns": lambda: "rename the columns, or leave that table out",
-    "images": lambda: "Photos need one subfolder for each class.",
-    "bins": lambda: "choose a column with fewer values",
-    "client": lambda: "for a client's own model, see “Predict and export” in the manual",
+    "data": "load the file again with “Your file…” in the Dataset menu, or run the cell that reads the data",
+    "split_by_time": "choose “By time” under Test split, unless the samples are independent",
+    "split_by_id": "choose “By ID” under Test split, unless the samples are independent",
+    "exclude": "tick {columns} under Exclude",
+    "include": "untick {columns} under Exclude",
+    "texts": "set Task to Text classification",
+    "kind": "set Task to Regression",
+    "test": "load a folder with a file of training samples and one of test samples, named train and test",
+    "join": "Merge the tables into one file, or leave that table out",
+    "columns": "rename the columns, or leave that table out",
+    "images": "Photos need one subfolder for each class.",
+    "label": "add one table with their file names and classes to the folder, and choose its column under Target",
+    "libsvm": "save it as a CSV file with one column per feature",
+    "unlabelled": "if it does, delete those rows from the file",
+    "no control": "",
+    "bins": "choose a column with fewer values",
+    "client": "for a client's own model, see “Predict and export” in the manual",
 }
