@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from functools import cached_property
 from statistics import fmean
 
 import numpy as np
@@ -69,71 +68,66 @@ class Contrast:
             before, after = ([record.with_balanced_accuracy() for record in side] for side in (before, after))
         self._seeds = list(zip(before, after, strict=True))
         self._before, self._after = before[0], after[0]
+        self._changes = changed_settings(self._before, self._after)
         self._aims = [lead] if lead else aimed_metrics(self._before.experiment, self._after.experiment)
 
     def at(self, round: int | None = None) -> Difference:
         """The difference at the runs' ends, or in the last round up to `round` that both have evaluated."""
         pairs = [Pair(before, after, round) for before, after in self._seeds]
         quality = self._quality(pairs)
-        headlines = [column_of(record.headlines[0]) for record in (self._after, self._before)]
-        aims = [name for name in self._aims if name not in TOTALS or not self._effect(pairs, name).is_negligible]
-        leading = list(dict.fromkeys([*aims, *headlines[:1], quality, *headlines[1:]]))
-        leading = [name for name in leading if name in (*aims, quality) or name != self._after.metric.name]
-        leading = [name for name in leading if any(pair.measured(name, any) for pair in pairs)]
-        balanced = [name for name in BALANCED if any(pair.measured(name, all) for pair in pairs)]
-        leading = list(dict.fromkeys([*leading, *balanced[:1]]))
-        further = [
-            name
-            for name in dict.fromkeys([*self._after.directions, *FURTHER])
-            if name not in leading
-            and any(pair.measured(name, any if name in self._after.directions else all) for pair in pairs)
-        ]
+        leading = self._leading(pairs, quality)
         constant = _constant_sides(pairs)
-        obstacle = _obstacle(pairs) or self._unseen_change(pairs[0])
-        withheld = {
-            name: reason for name in leading + further if (reason := obstacle or _withheld(pairs, name, constant))
-        }
-        effects = {name: self._effect(pairs, name) for name in leading + further}
+        obstacle = self._obstacle(pairs)
+        effects = {name: self._effect(pairs, name) for name in dict.fromkeys([*leading, *self._further(pairs)])}
+        withheld = {name: reason for name in effects if (reason := obstacle or _withheld(pairs, name, constant))}
         effects |= {name: replace(effects[name], margin=math.nan) for name in withheld}
-        is_judged = quality in effects and quality not in withheld and not any(constant)
+        is_judged = quality in effects.keys() - withheld.keys() and not any(constant)
         if is_judged and (rounds := convergence(pairs, effects[quality])):
             effects[ROUNDS_TO_TARGET] = rounds
-        notes = [*_warning_notes(pairs)]
-        if not obstacle:
-            notes += self._notes(pairs, {name: effects[name] for name in printed_metrics(effects, leading)}, withheld)
-            notes += _direction_notes(self._after, effects)
+        notes = () if obstacle else self._notes(pairs, effects, printed_metrics(effects, leading), withheld)
         return Difference(
             changes=self._changes,
             effects=effects,
             withheld=withheld,
-            leading=tuple(leading),
+            leading=leading,
             quality=quality,
             seeds=len(pairs),
             rounds=tuple(pair.rounds for pair in pairs),
             obstacle=obstacle,
             constant=constant,
             guarantees=(self._before.guarantee, self._after.guarantee),
-            notes=tuple(dict.fromkeys(notes)),
+            notes=tuple(dict.fromkeys([*_warning_notes(pairs), *notes])),
             findings=() if obstacle else tuple(findings(pairs, any(constant))),
         )
 
-    @cached_property
-    def _changes(self) -> dict[str, tuple[str, str]]:
-        return changed_settings(self._before, self._after)
+    def _leading(self, pairs: Sequence[Pair], quality: str) -> tuple[str, ...]:
+        """What the change aims at, the methods' own metrics, and the models' quality."""
+        aims = [name for name in self._aims if name not in TOTALS or not self._effect(pairs, name).is_negligible]
+        primary = {self._after.metric.name}
+        own, theirs = ({column_of(record.headlines[0])} - primary for record in (self._after, self._before))
+        balanced = _measured(pairs, BALANCED, all)[:1]
+        return tuple(dict.fromkeys([*_measured(pairs, [*aims, *own, quality, *theirs], any), *balanced]))
 
-    def _unseen_change(self, pair: Pair) -> str:
-        """Why the compared rounds cannot show what the change does, or an empty string."""
-        if pair.awaited_branch:
+    def _further(self, pairs: Sequence[Pair]) -> list[str]:
+        """The task's metrics, and the others that both runs have."""
+        return [*_measured(pairs, self._after.directions, any), *_measured(pairs, FURTHER, all)]
+
+    def _obstacle(self, pairs: Sequence[Pair]) -> str:
+        """Why nothing gets a verdict, or an empty string."""
+        if failed := [record for pair in pairs for record in pair.failures]:
+            # Leaving out the rounds or seeds that failed would flatter the method.
+            return translate("A run failed after round {round}.", round=failed[0].last_round)
+        if not all(min(pair.rounds) for pair in pairs):
+            return translate("The runs have no evaluated round in common.")
+        if mismatch := next(filter(None, (pair.test_mismatch for pair in pairs)), ""):
+            return mismatch
+        if (pair := pairs[0]).awaited_branch:
             return translate("The change applies only after round {round}.", round=pair.awaited_branch)
         if pair.awaits_post_processing:
             return translate("The changed step applies only after the last round.")
         if pair.is_same_so_far and self._changes:
             return translate("The runs do not differ yet in the last round that they share.")
         return ""
-
-    def _metric(self, name: str) -> Metric:
-        metric = describe(name, self._after.metric, [*self._after.headlines, *self._before.headlines])
-        return replace(metric, higher_is_better=self._after.directions.get(name, metric.higher_is_better))
 
     def _quality(self, pairs: Sequence[Pair]) -> str:
         """The metric that says how good the models are: a method's own if it can be compared, else the task's."""
@@ -145,7 +139,8 @@ class Contrast:
         return primary
 
     def _effect(self, pairs: Sequence[Pair], name: str) -> Effect:
-        metric = self._metric(name)
+        metric = describe(name, self._after.metric, [*self._after.headlines, *self._before.headlines])
+        metric = replace(metric, higher_is_better=self._after.directions.get(name, metric.higher_is_better))
         effect = pairs[0].effect(metric) if len(pairs) == 1 else _over_seeds(pairs, metric)
         values = effect.before, effect.after
         scored = self._after.metric.name if name in (*OF_PRIMARY, *OF_GROUPS) else name
@@ -154,8 +149,23 @@ class Contrast:
             return replace(effect, limits=(max(low, -1), min(high, 1)))
         return effect
 
-    def _notes(self, pairs: Sequence[Pair], effects: dict[str, Effect], withheld: dict[str, str]) -> Iterator[str]:
-        """What qualifies the verdicts on the printed `effects`."""
+    def _notes(
+        self, pairs: Sequence[Pair], effects: dict[str, Effect], printed: list[str], withheld: dict[str, str]
+    ) -> Iterator[str]:
+        """What qualifies the verdicts on the `printed` metrics."""
+        yield from self._round_notes(pairs)
+        yield from _metric_notes(pairs, {*printed} - withheld.keys() - {ROUNDS_TO_TARGET})
+        if pairs[0].after.left_out and {*printed} & {*ACROSS_CLIENTS}:
+            yield translate("Client metrics leave out the clients that are malicious in either run.")
+        yield from _count_notes(self._before, self._after)
+        yield from withheld.values()
+        yield from filter(None, (effects[name].metric.about for name in printed if name not in TOTALS))
+        if None in (self._before.experiment, self._after.experiment):
+            yield translate("A run needs a class that is not defined here, so its aim and any ε are unknown.")
+        yield from _direction_notes(self._after, effects)
+
+    def _round_notes(self, pairs: Sequence[Pair]) -> Iterator[str]:
+        """Which rounds are compared, and what a single pair of runs cannot show."""
         if any(pair.is_cut_short for pair in pairs):
             yield translate("A run has not finished, so both are compared in the last round that they share.")
         if share_a_duration(self._before, self._after):
@@ -167,29 +177,23 @@ class Contrast:
             yield translate("The seeds differ, which alone can change the partition and the result.")
         if len(pairs) == 1 and not pairs[0].shows_variation(self._quality(pairs)):
             yield few_evaluations_note()
-        for name in sorted(effects.keys() - withheld.keys() - {ROUNDS_TO_TARGET}):
-            if (defined := sum(pair.measured(name, all) for pair in pairs)) < len(pairs):
-                yield translate("{metric} is defined for only {n} of the seeds.", metric=name, n=defined)
-        if (effects.keys() - withheld.keys()) & {*GAPS, *OF_GROUPS}:
-            yield from _gap_notes(pairs[0])
-            if unshared := sorted({group for pair in pairs for group in pair.unshared_groups}):
-                yield translate(
-                    "Small groups that count in only one run's gap are left out of both; see their rates: {groups}.",
-                    groups=", ".join(unshared),
-                )
-        if pairs[0].after.left_out and effects.keys() & ACROSS_CLIENTS:
-            yield translate("Client metrics leave out the clients that are malicious in either run.")
-        yield from _count_notes(self._before, self._after)
-        if self._after.has_rare_outcome:
+
+
+def _measured(pairs: Sequence[Pair], names: Iterable[str], by: Callable[[Iterable[bool]], bool]) -> list[str]:
+    return [name for name in names if any(pair.measured(name, by) for pair in pairs)]
+
+
+def _metric_notes(pairs: Sequence[Pair], judged: set[str]) -> Iterator[str]:
+    for name in sorted(judged):
+        if (defined := sum(pair.measured(name, all) for pair in pairs)) < len(pairs):
+            yield translate("{metric} is defined for only {n} of the seeds.", metric=name, n=defined)
+    if judged & {*GAPS, *OF_GROUPS}:
+        yield from _gap_notes(pairs[0])
+        if unshared := sorted({group for pair in pairs for group in pair.unshared_groups}):
             yield translate(
-                "With so rare an outcome, accuracy says little; choose balanced accuracy or AUC as the metric."
+                "Small groups that count in only one run's gap are left out of both; see their rates: {groups}.",
+                groups=", ".join(unshared),
             )
-        yield from withheld.values()
-        yield from (
-            effect.metric.about for name, effect in effects.items() if effect.metric.about and name not in TOTALS
-        )
-        if None in (self._before.experiment, self._after.experiment):
-            yield translate("A run needs a class that is not defined here, so its aim and any ε are unknown.")
 
 
 def _warning_notes(pairs: Sequence[Pair]) -> Iterator[str]:
@@ -241,6 +245,8 @@ def _count_notes(before: Record, after: Record) -> Iterator[str]:
         yield translate("Noisy counts weigh each ID equally, and a change without an interval may be all noise.")
     if any(record.guarantee and not record.guarantee.seeded for record in (before, after)):
         yield translate("Secret noise differs in every run, even with the same seed.")
+    if after.has_rare_outcome:
+        yield translate("With so rare an outcome, accuracy says little; choose balanced accuracy or AUC as the metric.")
 
 
 def _direction_notes(record: Record, effects: dict[str, Effect]) -> Iterator[str]:
@@ -284,20 +290,10 @@ def _tiny_groups(record: Record, event: Evaluated) -> list[str]:
     return list(dict.fromkeys(group for each in sizes for group in tiny_groups(each)))
 
 
-def _obstacle(pairs: Sequence[Pair]) -> str:
-    """Why nothing gets a verdict, or an empty string."""
-    if failed := [record for pair in pairs for record in pair.failures]:
-        # Leaving out the rounds or seeds that failed would flatter the method.
-        return translate("A run failed after round {round}.", round=failed[0].last_round)
-    if not all(min(pair.rounds) for pair in pairs):
-        return translate("The runs have no evaluated round in common.")
-    return next((pair.test_mismatch for pair in pairs if pair.test_mismatch), "")
-
-
 def _withheld(pairs: Sequence[Pair], name: str, constant: tuple[str, str]) -> str:
     """Why one metric gets no verdict, or an empty string."""
     before, after = pairs[0].before, pairs[0].after
-    if not any(pair.measured(name, all) for pair in pairs):
+    if not _measured(pairs, [name], all):
         return translate("Only one of the runs has a value for {metric}.", metric=name)
     if name in OF_CLIENTS and not all(pair.has_same_clients for pair in pairs):
         return translate("Clients are not compared, because their validation samples differ.")

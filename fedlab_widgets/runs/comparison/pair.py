@@ -151,7 +151,8 @@ class Pair:
 
         The clients share one error rate, since among many of them some always move.
         """
-        if not self.has_same_clients or self._has_noisy_counts or self.before.metric.label != self.after.metric.label:
+        has_noisy_counts = any(each.curve(each.metric.name + NOISE_MARGIN) for each in (self.before, self.after))
+        if not self.has_same_clients or has_noisy_counts or self.before.metric.label != self.after.metric.label:
             return {}
         metric = describe(self.after.metric.name, self.after.metric)
         first, second = client_scores(self.before, self.rounds[0]), client_scores(self.after, self.rounds[1])
@@ -208,10 +209,6 @@ class Pair:
     def _has_same_losses(self) -> bool:
         first, second = (values[-RECENT:] for values in self._series("loss"))
         return len(first) == len(second) > 0 and bool(np.allclose(first, second, rtol=ROUNDING, atol=0))
-
-    @property
-    def _has_noisy_counts(self) -> bool:
-        return any(record.curve(record.metric.name + NOISE_MARGIN) for record in (self.before, self.after))
 
     def curves(self, name: str) -> tuple[Curve, Curve]:
         """A metric of both runs, up to the compared rounds."""

@@ -9,7 +9,6 @@ from typing import NamedTuple
 from ...core.events import Branched
 from ...core.language import translate
 from ...experiments.experiment import Experiment
-from ...experiments.remedies import remedies
 from ...runs.store.lineage import experiment_in
 from .settings.choice_words import WordedChoice, worded_choices
 from .settings.side_effects import automatic_numbers
@@ -24,14 +23,12 @@ class Relation(NamedTuple):
         text: The changes in words.
         keys: Those of the changes.
         distance: How many there are.
-        for_groups: Whether one is a mitigation for groups, whose effect is on the gap.
         cause: A sentence on what a difference is due to, where that could be mistaken.
     """
 
     text: str = ""
     keys: tuple[str, ...] = ()
     distance: int = 0
-    for_groups: bool = False
     cause: str = ""
 
 
@@ -72,10 +69,8 @@ def relation(former: Experiment, e: Experiment, former_branches: Sequence[Branch
     if distance > NAMED:
         texts[NAMED - 1:] = [translate("{n:,} other settings", n=distance - NAMED + 1)]
     keys = tuple(choice.key for choice in found)
-    for_groups = "fairness" in keys and any(part.fair_between == "groups" for each in (former, e)
-                                            for part in remedies(each).values())
     cause = " ".join(filter(None, (_cause(former, e), automatic_numbers(former, e))))
-    return Relation(" + ".join(texts), keys, distance, for_groups, cause)
+    return Relation(" + ".join(texts), keys, distance, cause)
 
 
 def _dated(choice: WordedChoice, periods: Sequence[Sequence[WordedChoice]], starts: Sequence[int]) -> list[str]:

@@ -14,45 +14,48 @@ from .main_controls import PART_MENUS, controls, privacy_part
 from .privacy_questions import ANSWERS
 from .trial import USUAL, slot_of
 
+OWN_SLOTS = {  # of the controls that are not named after theirs
+    "clients": ["partition", "schedule"],
+    "parameter": ["partition"],
+    "participation": ["schedule"],
+    "malicious": ["attack"],
+    "epochs": ["local"],
+}
+
 
 def also_changed(key: str, before: Experiment, chosen: Experiment, after: Experiment) -> str:
     """The settings that a choice changed besides its own, and those that followed; for a method, only the main ones."""
-    privacy = ("privatise", privacy_part(before)[0], privacy_part(after)[0])
-    own = {
-        "clients": ("partition", "schedule"),
-        "parameter": ("partition",),
-        "participation": ("schedule",),
-        "epsilon": privacy,
-        "malicious": ("attack",),
-        "epochs": ("local",),
-        **dict.fromkeys(("privatise", *ANSWERS), privacy),
-    }.get(key, (slot_of(key),))
-    if key.startswith("method."):  # a method's argument stands in whichever parts the method has
-        own = tuple(slot for slot, value in chosen if value != getattr(before, slot))
-    slots = _beside_method(before, after) if key == "method" else Experiment.model_fields
-    changed = [
-        slot
-        for slot in slots
-        if slot != "name"
-        and getattr(before, slot) != getattr(after, slot)
-        and (slot not in own or getattr(chosen, slot) != getattr(after, slot))
-    ]
-    if "local" in changed and written_alike(before.local, after.local):  # only automatic numbers have moved
-        changed.remove("local")
-    has_no_codec = all(e.encode.sums or e.encode == USUAL.encode for e in (before, after))
-    if "encode" in changed and "privatise" in own and has_no_codec:  # the secure sum is part of the mechanism
-        changed.remove("encode")
     sentences = []
     if key in ("epsilon", *ANSWERS):
         former, mechanism = (controls(e, None)["privatise"] for e in (before, after))
         if mechanism.value not in ("", former.value):
             sentences.append(translate("{choice} is now on.", choice=mechanism.text))
+    own = _own_slots(key, before, chosen, after)
+    slots = _beside_method(before, after) if key == "method" else Experiment.model_fields
+    changed = [slot for slot in slots if _is_side_effect(slot, own, before, chosen, after)]
     if changed:
         texts = [f"{field_texts.label(Experiment, slot)} → {slot_words(before, after, slot)}" for slot in changed]
         sentences.append(translate("Also changed: {settings}.", settings="; ".join(texts)))
     if "local" not in changed:
         sentences.append(automatic_numbers(before, after))
     return " ".join(sentences).strip()
+
+
+def _own_slots(key: str, before: Experiment, chosen: Experiment, after: Experiment) -> list[str]:
+    if key.startswith("method."):  # a method's argument stands in whichever parts the method has
+        return [slot for slot, value in chosen if value != getattr(before, slot)]
+    if key in ("epsilon", "privatise", *ANSWERS):
+        return ["privatise", privacy_part(before)[0], privacy_part(after)[0]]
+    return OWN_SLOTS.get(key, [slot_of(key)])
+
+
+def _is_side_effect(slot: str, own: list[str], before: Experiment, chosen: Experiment, after: Experiment) -> bool:
+    value = getattr(after, slot)
+    if slot == "name" or value == getattr(before, slot) or (slot in own and value == getattr(chosen, slot)):
+        return False
+    if slot == "encode" and "privatise" in own:  # the secure sum is part of the mechanism
+        return not all(e.encode.sums or e.encode == USUAL.encode for e in (before, after))
+    return not (slot == "local" and written_alike(before.local, value))  # then only automatic numbers have moved
 
 
 def _beside_method(before: Experiment, after: Experiment) -> list[str]:
