@@ -11,9 +11,9 @@ from sklearn.datasets import load_breast_cancer
 import fedlab_widgets as fl
 from fedlab_widgets.core.data.public_sizes import Sizes
 from fedlab_widgets.core.spec.part import built_in_name
-from fedlab_widgets.runs.report.run_names import run_names
 from fedlab_widgets.widgets.state.run_changes import relation
 from fedlab_widgets.widgets.state.settings.setting_chips import without
+from tests.runs.test_run_list import run_names
 
 
 def samples(count, *shape, seed=0):

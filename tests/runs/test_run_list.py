@@ -5,19 +5,23 @@ import math
 import os
 import shutil
 import time
+from datetime import datetime
+from pathlib import Path
 
 import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.language import speaking
+from fedlab_widgets.experiments.methods.identity import label_of_parts
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.scenarios import experiments_of
 from fedlab_widgets.runs.report.differences import differing, names, settings
-from fedlab_widgets.runs.report.run_names import run_names
+from fedlab_widgets.runs.report.run_names import WIDTH, short_names
 from fedlab_widgets.runs.store import run_list
 from fedlab_widgets.runs.store.about import BY, About
 from fedlab_widgets.runs.store.run_folder import RunFolder
 from fedlab_widgets.runs.store.run_list import End, find, list_runs, titles
+from fedlab_widgets.widgets.state.run_names import chip_names
 from tests.entries import featured
 
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10))
@@ -44,6 +48,24 @@ def test_names_say_what_differs_and_nothing_else():
     assert names([spec(**{"local.lr": 0.5}), spec(**{"local.lr": 0.05})]) == ["learning rate 0.5", "learning rate 0.05"]
 
 
+def run_names(experiments):
+    """As a list of stored runs names them, before it numbers the repeats."""
+    return short_names([settings(json.loads(e.to_json())) | {"name": label_of_parts(e) or e.name} for e in experiments])
+
+
+def on_a_page(*experiments):
+    return chip_names([("", e, ()) for e in experiments])
+
+
+@pytest.mark.slow
+def test_a_page_names_runs_as_the_lab_does():
+    attacked = DIGITS.changed(attack="sign_flip")
+    assert on_a_page(DIGITS, DIGITS.changed(local=fl.PrivateSGD(epsilon=3))) == ["No privacy", "DP-SGD"]
+    assert on_a_page(*[DIGITS.changed(aggregate="median")] * 2) == ["Median", "Median (2)"]
+    assert on_a_page(DIGITS, attacked, attacked.changed(aggregate="median")) == [
+        "No attack, Mean", "Sign flipping, Mean", "Median, Sign flipping"]
+
+
 @pytest.mark.slow
 def test_a_run_is_named_by_what_was_chosen_and_not_by_what_that_forced():
     plain = fl.Experiment()
@@ -59,7 +81,7 @@ ATTACK = {"attack": fl.SignFlip()}
 
 @pytest.mark.slow
 @pytest.mark.parametrize("changes, expected", [
-    ([ATTACK], ["FedAvg"]), ([{"name": "mine"}], ["mine"]), ([{}, {}], ["FedAvg", "FedAvg (2)"]),
+    ([ATTACK], ["FedAvg"]), ([{"name": "mine"}], ["mine"]), ([{}, {}], ["FedAvg", "FedAvg"]),
     ([ATTACK | {"aggregate": "krum"}, ATTACK, {"name": "fedavg-baseline"}], ["Krum", "Mean", "No attack"]),
     ([{"partition": fl.Dirichlet(alpha=alpha)} for alpha in (0.1, 1)], ["α 0.1", "α 1"]),
     ([{"method": fl.FedProx(mu=mu)} for mu in (0.1, 1)], ["μ 0.1", "μ 1"]),
@@ -70,24 +92,25 @@ def test_short_names_state_the_choice(changes, expected):
     assert run_names([DIGITS.changed(**each) for each in changes]) == expected
 
 
-def assert_distinct_and_short(experiments, language, most):
+def assert_distinct_and_short(experiments, language):
     with speaking(language):
         for runs in (experiments, [e.changed(name="x" * 60) for e in experiments]):
-            found = run_names(runs, most)
-            assert len({*found}) == len(runs) and max(map(len, found)) <= most
+            found = titles([run_list.Listed(Path(), datetime.min, settings(json.loads(e.to_json())), About(), b"")
+                            for e in runs])
+            assert len({*found}) == len(runs) and max(map(len, found)) <= WIDTH
 
 
 @pytest.mark.slow
 def test_short_names_are_distinct_and_fit():
     recipes = "fedavg", "fedprox", "krum", "dp-fedavg", "dp-fedavg-adaptive", "private-gsd", "private-gsd-adaptive"
-    assert_distinct_and_short([*map(fl.recipe, recipes)], "de", 20)
+    assert_distinct_and_short([*map(fl.recipe, recipes)], "de")
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("language, most", [("en", 40), ("de", 20)])
-def test_short_names_of_all_scenarios_and_recipes_are_distinct_and_fit(language, most):
+@pytest.mark.parametrize("language", ["en", "de"])
+def test_short_names_of_all_scenarios_and_recipes_are_distinct_and_fit(language):
     every = [*(e for entry in featured() for e in experiments_of(entry)), *(r.experiment for r in BOOK.values())]
-    assert_distinct_and_short(every, language, most)
+    assert_distinct_and_short(every, language)
 
 
 @pytest.mark.slow

@@ -1,4 +1,7 @@
-"""Short names for runs that are shown together. Each states the choice that tells its run from the others."""
+"""Short names for the runs of a list. Each states the choice that tells its run from the others.
+
+They are read from stored settings, since a list may hold hundreds of runs, and parts that are not defined here.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ from ...drawing.short_names import elided
 from ...experiments import labels
 from ...experiments.experiment import Experiment
 from ...experiments.labels.setting_texts import setting_text
-from ...experiments.methods.identity import BASELINE, label_of_parts
+from ...experiments.methods.identity import BASELINE
 from .differences import Settings, differing_choices, hashable, other_is_given, recipe_settings, settings
 
 WIDTH = 40
@@ -26,26 +29,6 @@ ORDER = ("name", "task", "attack", "privatise", "fairness", "aggregate", "encode
 MENUS = ("privatise", "fairness", "aggregate")   # named even if another difference would suffice
 METHOD_PARTS = ("schedule", "distribute", "fairness", "local", "local.correct", "personalise", "encode", "privatise",
                 "aggregate", "server")
-
-
-def run_names(experiments: Sequence[Experiment], most: int = WIDTH) -> list[str]:
-    """Distinct, translated names of at most `most` characters. Repeats are numbered in the order given.
-
-    >>> mean, krum = Experiment(), Experiment(aggregate="krum")
-    >>> run_names([mean]), run_names([krum, mean, mean])
-    (['FedAvg'], ['Krum', 'Mean', 'Mean (2)'])
-    """
-    methods = [{"name": label_of_parts(e) or method_name_of(e)} for e in experiments]
-    if len(experiments) == 1:
-        names = [choice_text(methods[0], "name")]   # `settings` imports every part
-    else:
-        runs = [settings(json.loads(e.to_json())) | method for e, method in zip(experiments, methods, strict=True)]
-        names = short_names(runs, most=most)
-    found: list[str] = []
-    for name in names:
-        candidates = (with_number(name, n, most) for n in range(1, len(names) + 1))
-        found.append(next(text for text in candidates if text not in found))
-    return found
 
 
 def with_number(name: str, repeat: int, most: int = WIDTH) -> str:
@@ -65,7 +48,7 @@ def line_styles(colours: Sequence[int], most: int) -> list[int]:
     return [kept[i] if i in kept else next(free) for i in range(len(colours))]
 
 
-def short_names(runs: Sequence[Settings], apart: Collection[str] = (), most: int = WIDTH) -> list[str]:
+def short_names(runs: Sequence[Settings], apart: Collection[str] = ()) -> list[str]:
     """The names of runs by their stored settings, not yet numbered. `apart` are slots that are shown elsewhere."""
     runs = [{"attack": None, **run, "name": method_name(run)} for run in runs]
     paths = sorted((path for path in differing_choices(runs) if path.partition(".")[0] not in apart), key=_rank)
@@ -91,16 +74,16 @@ def short_names(runs: Sequence[Settings], apart: Collection[str] = (), most: int
     brief = {frozenset(own): (*(word for word in own[:-1] if 2 * counts[word] <= len(distinct)), own[-1])
              for own in words}
     taken = Counter(brief.values())
-    return [_joined(few if taken[few := brief[frozenset(own)]] == 1 else own, distinct, most) for own in words]
+    return [_joined(few if taken[few := brief[frozenset(own)]] == 1 else own, distinct) for own in words]
 
 
-def _joined(words: Sequence[str], runs: Collection[frozenset[str]], most: int) -> str:
+def _joined(words: Sequence[str], runs: Collection[frozenset[str]]) -> str:
     """All words if they fit; otherwise those that fit and apply to the fewest `runs`."""
-    if len(whole := ", ".join(words)) <= most:
+    if len(whole := ", ".join(words)) <= WIDTH:
         return whole
     fitting = [some for size in (3, 2, 1) for some in combinations(words, size)
-               if size == 1 or len(", ".join(some)) <= most]
-    return elided(", ".join(min(fitting, key=lambda some: sum(run.issuperset(some) for run in runs))), most)
+               if size == 1 or len(", ".join(some)) <= WIDTH]
+    return elided(", ".join(min(fitting, key=lambda some: sum(run.issuperset(some) for run in runs))), WIDTH)
 
 
 def _rank(path: str) -> tuple[bool, int]:

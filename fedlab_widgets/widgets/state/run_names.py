@@ -10,14 +10,13 @@ from ...core.language import translate
 from ...core.text import without_folders
 from ...drawing.short_names import elided
 from ...experiments.experiment import Experiment
-from ...experiments.labels import EXAMPLES
 from ...experiments.methods.choices import own_slots
 from ...runs.comparison.changes import Cause, setting_changes
-from ...runs.report.run_names import run_names, with_number
+from ...runs.report.run_names import method_name_of, with_number
 from ...runs.store.lineage import branchings, experiment_in
 from ..kit import field_texts
 from .run_entry import RunEntry
-from .settings.choice_words import WordedChoice, worded_choices
+from .settings.choice_words import WordedChoice, method_choice, worded_choices
 from .settings.main_controls import controls
 from .settings.trial import USUAL
 
@@ -44,7 +43,7 @@ def names_for(run: RunEntry, origin: RunEntry | None, reference: RunEntry | None
     latest, every = worded_choices(reference.experiment, e), worded_choices(origin.experiment, e)
     twin = next((each for each, found in ((reference, latest), (origin, every)) if not found), None)
     if twin and twin.stem and not twin.branch_points:  # a repetition, which is numbered
-        return [twin.stem] if twin.experiment.name == e.name else [*run_names([e]), twin.stem]
+        return [twin.stem] if twin.experiment.name == e.name else [name_alone(e), twin.stem]
     # A change back to the origin's value goes unnamed. One within an entry, such as DP-SGD's ε, is only in `latest`.
     undone = {each.key for each in worded_choices(origin.experiment, reference.experiment)} - {
         each.key for each in every
@@ -57,7 +56,7 @@ def names_for(run: RunEntry, origin: RunEntry | None, reference: RunEntry | None
 
 def name_alone(e: Experiment) -> str:
     """The name of a run that has no other to differ from: the entries that were chosen, or else its method."""
-    return elided(without_folders(", ".join(_common_choices([e]) or run_names([e]))), LONGEST)
+    return elided(without_folders(", ".join(_common_choices([e])) or method_choice(e).name), LONGEST)
 
 
 def name_against(e: Experiment, others: Sequence[Experiment]) -> str:
@@ -77,17 +76,14 @@ def branch_name(before: Experiment, after: Experiment, round: int) -> str:
 
 def chip_names(runs: Sequence[tuple[str, Experiment, Sequence[Event]]]) -> list[str]:
     """A distinct name for each (title, experiment, events), for runs that were not named one by one in a lab."""
-    names = [title or _branch_name(e, events) for title, e, events in runs]
-    whole = {i: e for i, (_, e, events) in enumerate(runs) if not branchings(events)}
-    among_all = dict(zip(whole, run_names([*whole.values()]), strict=True))
-    for shared in dict.fromkeys(names):  # runs without a name, or with the same one, are told apart from each other
-        alike = [i for i, name in enumerate(names) if name == shared]
-        if len(alike) == 1:
-            names[alike[0]] = shared or among_all[alike[0]]
-            continue
-        for i, name in zip(alike, run_names([runs[i][1] for i in alike], max(38 - len(shared), 16)), strict=True):
-            names[i] = f"{shared}, {name}" if shared else name
-    return [with_number(name, names[:i].count(name) + 1) if name in names[:i] else name for i, name in enumerate(names)]
+    given = [title or _branch_name(e, events) for title, e, events in runs]
+    names = []
+    for (_, e, _), own in zip(runs, given, strict=True):
+        # A run with a name is only told from its namesakes.
+        others = [other for (_, other, _), name in zip(runs, given, strict=True) if own in ("", name)]
+        others.sort(key=lambda other: len(worded_choices(other, e)))  # the nearest first, since a long name is cut
+        names.append(", ".join(filter(None, (own, name_against(e, others)))) or name_alone(e))
+    return _numbered(names)
 
 
 def curve_names(curves: Sequence[CurveSweep]) -> list[str]:
@@ -95,13 +91,16 @@ def curve_names(curves: Sequence[CurveSweep]) -> list[str]:
 
     What counts is what their runs trained with. The lab's settings can differ from that, since a value sets some.
     """
-    names: list[str] = []
+    names = []
     for curve in curves:
         others = [other for other in curves if other is not curve]
         words = _curve_differences(others[0], curve) if others else []
-        name = elided(", ".join(words or _curve_choices(curve)), LONGEST)
-        names.append(with_number(name, len(names) + 1) if name in names else name)
-    return names
+        names.append(elided(", ".join(words or _curve_choices(curve)), LONGEST))
+    return _numbered(names)
+
+
+def _numbered(names: list[str]) -> list[str]:
+    return [with_number(name, names[:i].count(name) + 1) if name in names[:i] else name for i, name in enumerate(names)]
 
 
 def _curve_differences(other: CurveSweep, curve: CurveSweep) -> list[str]:
@@ -121,14 +120,14 @@ def _curve_choices(curve: CurveSweep) -> list[str]:
 
 def _common_choices(experiments: Sequence[Experiment], varied: str = "") -> list[str]:
     """The entries other than the defaults that all have."""
-    usual = controls(USUAL, None)
-    first, *rest = (controls(e, None) for e in experiments)
+    e, usual = experiments[0], controls(USUAL, None)
+    first, *rest = (controls(each, None) for each in experiments)
     shared = [key for key in MENUS if key != varied and all(each[key] == first[key] for each in rest)]
-    is_example = experiments[0].name in EXAMPLES  # its method is the default
     chosen = [key for key in shared if first[key].value and first[key].text != usual[key].text]
-    if "method" in chosen and not is_example:  # its name stands for its parts
-        chosen = [key for key in chosen if key not in own_slots(experiments[0])]
-    return [*dict.fromkeys(first[key].text for key in chosen if not (key == "method" and is_example))]
+    if "method" in chosen:  # its name stands for its parts, unless it is that of an example or a baseline
+        unsaid = own_slots(e) if method_name_of(e) == e.name else ("method",)
+        chosen = [key for key in chosen if key not in unsaid]
+    return [*dict.fromkeys(first[key].text for key in chosen)]
 
 
 def _branch_name(e: Experiment, events: Sequence[Event]) -> str:

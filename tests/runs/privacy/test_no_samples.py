@@ -16,7 +16,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.experiments.wishes.language_model import _prompt
 from fedlab_widgets.runs import trackers
 from fedlab_widgets.runs.report.differences import differing, settings
-from fedlab_widgets.runs.report.run_names import run_names
+from fedlab_widgets.runs.report.run_names import choice_text
 from fedlab_widgets.widgets.share.menus import stated
 from fedlab_widgets.widgets.state.settings.choice_words import worded_choices
 
@@ -52,7 +52,8 @@ def closure():
 def texts_of(e, base):
     """What is said of an experiment before it runs."""
     parts = [part.phrase() for part in (e.net, e.local, e.aggregate)]
-    return [stated(e), run_names([base, e], 400), settings(json.loads(e.to_json())), worded_choices(base, e), *parts,
+    stored = settings(json.loads(e.to_json()))
+    return [stated(e), stored, [choice_text(stored, path) for path in stored], worded_choices(base, e), *parts,
             trackers._settings(SimpleNamespace(experiment=e)), _prompt("faster", (), e)]
 
 

@@ -1,10 +1,10 @@
 """The lab and requests with attackers that are given as a count."""
 
 import fedlab_widgets as fl
-from fedlab_widgets.runs.report.run_names import run_names
 from fedlab_widgets.widgets.state.settings import client_roles
 from fedlab_widgets.widgets.state.settings.main_controls import controls
 from fedlab_widgets.widgets.state.settings.setting_chips import chips
+from tests.runs.test_run_list import run_names
 
 COUNTED = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), attack=fl.SignFlip(malicious_count=3))
 

@@ -88,8 +88,9 @@ def field_words(e: Experiment, path: str, owner: Any, value: Any, label: str = "
     """The value of a field of the class `owner`, by default under its short label: "α 0.1", "Client 3 excluded"."""
     field = path.rpartition(".")[2]
     key = field_texts.key_of(owner, field)
-    if key in COHORT_SIZES and within(path, "schedule.sampler") and (share := _participation(e)):
-        return share
+    is_cohort_size = key in COHORT_SIZES and within(path, "schedule.sampler")
+    if is_cohort_size and (control := controls(e, e.stated_clients)["participation"]).value is not None:
+        return control_words("participation", control)
     clients = client_count(e) if key == "schedule.clients" and value else None
     return setting_text(key, label or field_texts.short_label(owner, field), value, clients)
 
@@ -118,7 +119,7 @@ def _keeps_choice(path: str, former: Experiment, e: Experiment) -> bool:
 
 def _worded(change: Change, former: Experiment, e: Experiment) -> WordedChoice:
     if change.path in ("name", "method"):
-        return _method(e)
+        return method_choice(e)
     if key := _entry_menu(change, former, e):
         return WordedChoice(key, control_words(key, controls(e, None)[key]))
     if within(change.path, "task") and (edit := _task_edit(former, e)):
@@ -143,7 +144,7 @@ def _setting(e: Experiment, change: Change) -> WordedChoice:
     return WordedChoice(key, name, (*words, *map(numerals, field_texts.settings(part, skip=apart))))
 
 
-def _method(e: Experiment) -> WordedChoice:
+def method_choice(e: Experiment) -> WordedChoice:
     """The label of the recipe in the Method menu, or else of the method's parts, with the values that the user gave."""
     name, method = method_name_of(e), core_method(e)
     is_recipe = with_method(name) != USUAL
@@ -181,8 +182,3 @@ def _task_edit(former: Experiment, e: Experiment) -> WordedChoice | None:
     if dict(former.task).get("objective") != dict(e.task).get("objective"):
         return WordedChoice("task.objective", translate("Loss, edited"))
     return None
-
-
-def _participation(e: Experiment) -> str:
-    control = controls(e, e.stated_clients)["participation"]
-    return "" if control.value is None else control_words("participation", control)
