@@ -60,7 +60,8 @@ def sentence(difference: Difference, run: Record, criterion: str = "parity", als
     if difference.obstacle:
         return Sentence([Clause("", translate("no verdict"))], [difference.obstacle])
     difference = _with_total_bytes(difference)
-    names = _stated_metrics(difference, criterion, also)
+    gap = f"{criterion}_gap" if f"{criterion}_gap" in difference.effects else "group_gap"
+    names = _stated_metrics(difference, gap, also)
     # ε is stated with its unit even if it is not compared.
     unjudged = [name for name in names if name in difference.withheld and name != "epsilon"]
     clauses = [
@@ -70,7 +71,7 @@ def sentence(difference: Difference, run: Record, criterion: str = "parity", als
         *_gains_then_costs(_verdicts(difference, [name for name in names if name not in unjudged], run), difference),
     ]
     shared = [name for name in names if not math.isnan(difference.effects[name].difference)]
-    reasons = dict.fromkeys(filter(None, map(difference.withheld.get, (*shared, "worst_client"))))
+    reasons = dict.fromkeys(filter(None, map(difference.withheld.get, (*shared, "worst_client", gap, *BYTES))))
     return Sentence(clauses or [Clause("", translate("no verdict"))], list(reasons))
 
 
@@ -98,9 +99,8 @@ def _unpraised(clause: Clause) -> Clause:
     return clause._replace(good=None) if clause.good else clause
 
 
-def _stated_metrics(difference: Difference, criterion: str, also: Collection[str]) -> list[str]:
+def _stated_metrics(difference: Difference, gap: str, also: Collection[str]) -> list[str]:
     effects = difference.effects
-    gap = f"{criterion}_gap" if f"{criterion}_gap" in effects else "group_gap"
     tile = gap if gap in effects else "worst_client"
     further = [name for name in ("worst_client", gap, "epsilon", *BYTES) if _is_material(difference, name, tile)]
     names = dict.fromkeys([ROUNDS_TO_TARGET, *difference.leading, *also, *further])
@@ -198,7 +198,7 @@ def _change_text(effect: Effect, what: str, has_amount: bool) -> str:
         return translate("{what} rose", what=what) if has_risen else translate("{what} fell", what=what)
     words = {"what": what, "amount": _amount(effect)}
     text = translate("{what} rose by {amount}", **words) if has_risen else translate("{what} fell by {amount}", **words)
-    return text if effect.direction else translate("{change} (too noisy for a verdict)", change=text)
+    return text if effect.direction else translate("{change} (could be chance)", change=text)
 
 
 def _privacy_text(guarantee: Guarantee | None, epsilon: float) -> str:

@@ -101,6 +101,12 @@ def test_a_tile_is_stated_if_it_changed_materially(records, effects, expected):
     assert found == expected
 
 
+@pytest.mark.parametrize("name", ["parity_gap", "upload_mb"])
+def test_a_tile_that_is_not_compared_has_its_reason(records, name):
+    difference = with_effects(records["plain"], {name: (0.17, 0, math.nan)}, withheld={name: "Why."})
+    assert sentence(difference, records["plain"]).reasons == ["Why."]
+
+
 def test_a_small_change_is_stated_if_it_is_the_aim(records):
     difference = with_effects(records["plain"], {"upload_mb": (5, 4.9, 0)}, leading=("upload_mb",))
     assert colours(sentence(difference, records["plain"])) == [("upload_mb", True)]
