@@ -19,14 +19,16 @@ from ..state.settings.menu_words import in_menu_words
 if TYPE_CHECKING:
     from ..state.settings.conflict import Conflict
 
+Message = tuple[Choices | None, str, str, list[Offer]]  # for which choices, its kind, text and buttons
+
 
 class SetupNotice:
     """A message lasts until the settings change. Only with `makes_offers` are scenarios offered."""
 
     def __init__(self, lab: LabState, makes_offers: bool) -> None:
         self._lab, self._settings, self._makes_offers = lab, lab.settings, makes_offers
-        self._message: tuple[Choices | None, str, str, list[Offer]] = None, "", "", []  # for, kind, text, buttons
-        self._once_trained = self._message
+        self._message: Message = None, "", "", []
+        self._once_trained: Message = self._message
         self._buttons: list[Offer] = []
         lab.observe(self._tell_replaced, "replaced")
 
