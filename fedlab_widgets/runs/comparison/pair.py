@@ -122,8 +122,9 @@ class Pair:
         if name not in self._influences:
             first = influence(self.before, name, self.rounds[0])
             second = first and influence(self.after, name, self.rounds[1])
-            if second and name in (*ON_GAP_SAMPLES, *ACROSS_CLIENTS) and not self._has_same_samples(name):
-                second = second.on_other_samples()
+            if second and name in (*ON_GAP_SAMPLES, *ACROSS_CLIENTS):
+                has_same_samples = self.has_same_gap_samples if name in ON_GAP_SAMPLES else self.has_same_clients
+                second = second if has_same_samples else second.on_other_samples()
             self._influences[name] = (first, second) if first and second else None
         return self._influences[name]
 
@@ -131,9 +132,6 @@ class Pair:
     def widening(self) -> float:
         """The factor on an error from single samples, if an ID has several."""
         return math.sqrt(max(design_effect(record.start) for record in (self.before, self.after)))
-
-    def _has_same_samples(self, name: str) -> bool:
-        return self.has_same_gap_samples if name in ON_GAP_SAMPLES else self.has_same_clients
 
     def is_scored_alike_by_all_seeds(self, name: str) -> bool:
         """Whether a metric is measured on samples that no seed changes: the test set, or the user's validation set."""

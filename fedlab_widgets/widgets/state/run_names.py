@@ -45,10 +45,9 @@ def names_for(run: RunEntry, origin: RunEntry | None, reference: RunEntry | None
     if twin and twin.stem and not twin.branch_points:  # a repetition, which is numbered
         return [twin.stem] if twin.experiment.name == e.name else [name_alone(e), twin.stem]
     # A change back to the origin's value goes unnamed. One within an entry, such as DP-SGD's ε, is only in `latest`.
-    undone = {each.key for each in worded_choices(origin.experiment, reference.experiment)} - {
-        each.key for each in every
-    }
-    if any(each.key == "method" for each in every):  # its name has the method's own numbers
+    differing = {each.key for each in every}
+    undone = {each.key for each in worded_choices(origin.experiment, reference.experiment)} - differing
+    if "method" in differing:  # its name has the method's own numbers
         undone |= {change.path for change in setting_changes(origin.experiment, e) if change.cause == Cause.METHOD}
     named = [*(each for each in latest if each.key not in undone), *every]
     return [_listed(named) if every else name_alone(e)]
