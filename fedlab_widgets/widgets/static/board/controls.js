@@ -61,8 +61,10 @@ function makeRunMenus(model, st, env) {
     });
     return menu;
   }
-  function ownMenu({ own, earlier, figures, baselines, baseline, busy, inLab }) {
-    const planned = baselines.find(([, key]) => key === baseline), unnamed = earlier.length + figures.length ? translate("Other runs") : `+ ${translate("Baseline")}`;
+  function ownMenu({ own, reference, earlier, figures, baselines, baseline, busy, inLab }) {
+    const isShown = (label) => [own?.name, reference?.name].includes(label);
+    const planned = baselines.find(([label, key]) => key === baseline && !isShown(label));
+    const unnamed = earlier.length + figures.length ? translate("Other runs") : `+ ${translate("Baseline")}`;
     const menu = menuOf("flb-name", translate("Selected run"), [own?.name, planned && `+ ${planned[0]}`].filter(Boolean).join(" ") || unnamed, [
       [translate("This run"), own && inLab ? [entry(translate("Rename"), "rename"), !busy && entry(translate("Remove"), "remove", own.place)] : []],
       [translate("Show"), busy ? [] : [...earlier.map(([place, name]) => entry(name, "select", place)),
