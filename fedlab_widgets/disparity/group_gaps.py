@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 
@@ -123,7 +123,7 @@ def ranked_gaps(rates: Sequence[Rate], families: int = 1) -> list[Gap]:
 
     The intervals hold together, also with those of other calls if these are `families` in all. Pairs with a small group
     share a tenth of the error rate, so that no number of such groups can take the power from the others. Unless
-    they are significant, pairs with one of the `tiny_groups` come last.
+    they are significant, they come last.
 
     >>> found = ranked_gaps([Rate("north", 1000, 300), Rate("south", 1000, 600), Rate("coast", 1, 1)])[0]
     >>> found.first.group, found.second.group, round(found.low, 1), round(found.high, 1)
@@ -135,23 +135,24 @@ def ranked_gaps(rates: Sequence[Rate], families: int = 1) -> list[Gap]:
     if 0 < large < len(pairs):
         of_large, of_small = large / (1 - FEW_SHARE), (len(pairs) - large) / FEW_SHARE
     found = (simultaneous_gap(a, b, families * (of_small if min(a.n, b.n) < FEW else of_large)) for a, b in pairs)
-    tiny = set(tiny_groups({rate.group: rate.n for rate in rates}))
+    return sorted(found, key=lambda each: (each.clear or not each.few, each.low), reverse=True)
 
-    def rank(each: Gap) -> tuple[bool, float]:
-        return each.clear or tiny.isdisjoint((each.first.group, each.second.group)), each.low
 
-    return sorted(found, key=rank, reverse=True)
+def subset_gaps(counts: np.ndarray, groups: Sequence[str], favourable: int | None,
+                criterion: str = "parity") -> dict[str, list[Gap]]:
+    """The ranked gaps in each subset of counts [client, group, label, prediction] that a criterion compares."""
+    subsets = comparable(counts, favourable or 0, "parity" if favourable is None else criterion)
+    return {among: ranked_gaps(group_rates(table.sum(0), groups, favourable), len(subsets))
+            for among, table in subsets.items()}
 
 
 def criterion_gaps(counts: np.ndarray, groups: Sequence[str], favourable: int | None,
                    criterion: str = "parity") -> tuple[str, list[Gap]]:
-    """The subset of counts [client, group, label, prediction] with a criterion's gap, and its ranked gaps.
+    """The one of the `subset_gaps` with the clearest gap.
 
     Equalised odds takes the larger of its two gaps, unless only the other is significant, or large enough to judge.
     """
-    subsets = comparable(counts, favourable or 0, "parity" if favourable is None else criterion)
-    found = {among: ranked_gaps(group_rates(table.sum(0), groups, favourable), len(subsets))
-             for among, table in subsets.items()}
+    found = subset_gaps(counts, groups, favourable, criterion)
     rank = {among: (gap.clear, gap.clear or not gap.few, gap.points) for among, (gap, *_) in found.items()}
     return max(found.items(), key=lambda item: rank[item[0]], default=("", []))
 
@@ -168,41 +169,10 @@ def too_small(gaps: Sequence[Gap]) -> list[str]:
     return sorted({rate.group for each in gaps for rate in (each.first, each.second) if rate.n < FEW} - judged)
 
 
-def tiny_groups(sizes: Mapping[str, int]) -> list[str]:
-    """The groups with fewer than FEW samples. If no two would remain, those below half the size of the second largest.
-
-    >>> tiny_groups({"a": 300, "b": 20, "c": 19}), tiny_groups({"a": 9, "b": 8, "c": 5, "d": 1})
-    (['c'], ['d'])
-    """
-    second = sorted([0, 0, *sizes.values()])[-2]
-    least = FEW if second >= FEW else second / 2
-    return [group for group, size in sizes.items() if size < least]
-
-
-def compared_rates(rates: Sequence[Rate]) -> list[Rate]:
-    """The groups that count in a gap: all that have samples, except tiny ones that differ significantly from none."""
-    present = [rate for rate in rates if rate.n]
-    left_out = set(tiny_groups({rate.group: rate.n for rate in present}))
-    if left_out:
-        left_out &= set(too_small(ranked_gaps(present)))
-    return [rate for rate in present if rate.group not in left_out]
-
-
 def largest_gap(rates: Sequence[Rate]) -> float:
-    """The largest minus the smallest of the `compared_rates`; NaN unless there are two.
-
-    >>> largest_gap([Rate("north", 100, 25), Rate("south", 100, 50), Rate("coast", 1, 1)])
-    0.25
-    """
-    values = [each.rate for each in compared_rates(rates)]
+    """The largest minus the smallest rate of the groups that have samples; NaN unless there are two."""
+    values = [each.rate for each in rates if each.n]
     return max(values) - min(values) if len(values) > 1 else math.nan
-
-
-def compared_values(values: Mapping[str, float], sizes: Mapping[str, int]) -> dict[str, float]:
-    """The values of any metric by group, without undefined ones and tiny groups. No test could let those count."""
-    known = {group: value for group, value in values.items() if not math.isnan(value)}
-    tiny = tiny_groups({group: size for group, size in sizes.items() if group in known})
-    return {group: value for group, value in known.items() if group not in tiny}
 
 
 def lower_tail(n: int, k: int, total: int, good: int) -> float:

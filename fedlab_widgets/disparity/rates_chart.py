@@ -196,8 +196,6 @@ def _note(panel: Panel) -> str:
     if not panel.has_dots:
         dot = translate("A dot needs {few} evaluated people of one group at a client.", few=few)
     sentences = [translate("Line: a whole group."), dot, translate("Pale: could be chance.")]
-    if any((each.people[each.people > 0] < FEW).any() for each in panel.lines.values()):
-        sentences.append(translate("A pale group has under {few} people, so the gap may leave it out.", few=FEW))
     if panel.predictions.private:
         sentences.append(translate("Only the bits have privacy noise; the rates are not protected."))
     return " ".join(sentences)

@@ -155,7 +155,8 @@ def test_a_tiny_subset_hides_no_gap_in_error_rates():
     counts = np.array([[[[900, 100], [1, 0]], [[700, 300], [0, 1]]]])   # one actual positive in each group
     odds = report(counts, criterion="odds")
     assert (odds.among, odds.gap.points, odds.gap.clear) == ("actual negatives", pytest.approx(20), True)
-    assert gap_columns(counts, odds.groups, 1, "odds")["apart_lo"] == odds.gap.low / 100
+    plotted = gap_columns(counts, odds.groups, 1, "odds")
+    assert plotted["apart"] == 1 and plotted["apart_lo"] < 0
     r = report(np.array([[[[400, 100], [100, 400]], [[250, 250], [250, 250]], [[1, 0], [1, 0]]]]))
     assert [e.gap.points for e in r.errors] == pytest.approx([30, 30]) and r.verdict != headline(r)
 

@@ -1,4 +1,4 @@
-"""Global gaps use all the held-out samples that they can, and no tiny group decides them."""
+"""Global gaps use all the held-out samples that they can, and count every group."""
 
 import numpy as np
 import pandas as pd
@@ -110,31 +110,30 @@ def test_every_report_has_the_gap_of_the_test_set(fairness, tmp_path):
     "selected, sizes, gap",
     [
         ((30, 40, 0), (100, 100, 0), 0.1),
-        ((30, 40, 1), (100, 100, 1), 0.1),
-        ((30, 40, 19), (100, 100, 19), 0.7),  # small, but beyond chance
-        ((3, 4, 1), (10, 10, 1), 0.1),
+        ((30, 40, 1), (100, 100, 1), 0.7),
+        ((93, 93, 2), (100, 100, 3), 0.93 - 2 / 3),
         ((3, 4, 6), (10, 10, 8), 0.45),
     ],
 )
-def test_a_tiny_group_neither_blanks_nor_decides_a_gap(selected, sizes, gap):
+def test_every_group_with_samples_counts(selected, sizes, gap):
     counts = torch.tensor([[[[0, 0], [n - k, k]] for k, n in zip(selected, sizes, strict=True)]])
     tables = Tables(torch.arange(1), counts, torch.zeros(1), counts[0], 0.0, (*"abc",), 1)
     found = fl.Gaps().read(tables)
     assert [found["parity_gap"], found["opportunity_gap"]] == pytest.approx([gap] * 2)
     assert gap_columns(counts.numpy(), "abc", 1)["apart"] == pytest.approx(gap)
+    assert fl.Accuracy().read(tables)["worst_group"] == min(k / n for k, n in zip(selected, sizes, strict=True) if n)
 
 
 @pytest.mark.slow
-def test_a_tiny_group_is_not_the_worst_group_of_a_regression_and_is_named(tmp_path):
+def test_a_tiny_group_can_be_the_worst_group_of_a_regression_and_is_named(tmp_path):
     frame = people().assign(target=lambda frame: 2 * frame.score)
     frame.loc[:30, ["sex", "target"]] = "rare", 50.0
     run = fl.run(setting(frame, metrics=["mae"]), tmp_path / "run", progress=False)
     errors = run.groups.mae
     assert errors.idxmax() == "rare"
-    assert run.reported["worst_group"] == max(errors["f"], errors["m"])
-    assert run.reported["group_gap"] == pytest.approx(abs(errors["f"] - errors["m"]))
+    assert run.reported["worst_group"] == errors["rare"]
+    assert run.reported["group_gap"] == pytest.approx(errors.max() - errors.min())
     assert [*run.groups.samples] == group_sizes(evaluated(run.experiment))
-    assert any("rare" in note for note in run.notes)
     summary = disparity_summary(run.experiment, run.events)
     assert "rare" in summary.text
-    assert "rare" not in summary.note
+    assert "rare" in summary.note

@@ -126,7 +126,7 @@ def test_the_figure_draws_its_table(folder):
     assert {"unattainable", "randomised predicted labels"} <= traces.keys()
 
 
-def test_a_tiny_group_does_not_hide_what_a_mitigation_did(folder, monkeypatch):
+def test_a_tiny_group_counts_in_the_gap_and_widens_its_interval(folder, monkeypatch):
     run, before = fl.open_run(folder / "remedy"), fl.open_run(folder / "plain")
     start = next(event for event in run.events if isinstance(event, Started))
     start.groups.append("tiny")
@@ -135,5 +135,5 @@ def test_a_tiny_group_does_not_hide_what_a_mitigation_did(folder, monkeypatch):
         [[[[1000 - k, 0], [0, k]] for k in (300, 320 if which is run else 600)] + [[[0, 0], [0, 1]]]]))
     monkeypatch.setattr(remedy_effect, "recorded", lambda which: [(None, remedy_effect._counts(which))])
     found = effect(run, before)
-    assert (found.before.across.value, found.after.across.value) == pytest.approx((30, 2))
-    assert found.left_out == ("tiny",) and "tiny" in found.sentences[-1]
+    assert (found.before.across.value, found.after.across.value) == pytest.approx((70, 70))
+    assert found.before.across.low > 25 and found.after.across.low == 0 and not found.clear[0]

@@ -322,25 +322,29 @@ def test_with_a_rare_outcome_balanced_accuracy_tells_which_model_is_constant(tra
 
 
 @pytest.mark.slow
-def test_two_positives_do_not_decide_the_gap_in_recall(train):
+def test_two_positives_count_in_the_gap_in_recall_but_decide_no_verdict(train):
     rare = people(60, 3).assign(sex="x", score=-3.0, approved=np.arange(60) < 2)
     tables = pd.concat([TRAINING, rare]), pd.concat([TEST, rare.assign(age=0.0)])
     run = train(task=fl.from_frame(tables[0], "approved", sensitive="sex", validation=tables[1], metrics="recall"))
     recall = run.groups.recall
-    assert recall["x"] == 0 and run.reported["group_gap"] == pytest.approx(abs(recall["f"] - recall["m"]))
+    assert recall["x"] == run.reported["worst_group"] == 0 and run.reported["group_gap"] == recall.max()
+    assert sampling_error(Record.of(run), describe("worst_group"), 10) > 1
 
 
-def test_one_prediction_in_a_tiny_group_does_not_change_a_gap(plain):
-    def record(found, gap):
-        counts = [[[400, 0], [10, 90]], [[400, 0], [15, 85]], [[2, 0], [4 - found, found]]]
-        metrics = {"accuracy": 0.9, "parity_gap": 0.01, "opportunity_gap": gap, "odds_gap": gap}
+@pytest.mark.parametrize("size, verdict", [(1, "undecided"), (5, "undecided"), (15, "better")])
+def test_a_handful_of_people_decide_no_verdict(plain, size, verdict):
+    """A group goes from no correct prediction to the rate of the others, or beyond."""
+
+    def record(found):
+        counts = [[[0, 0], [100, 900]], [[0, 0], [110, 890]], [[0, 0], [size - found, found]]]
+        rates = [0.9, 0.89, found / size]
+        metrics = {"accuracy": 0.9, "parity_gap": np.ptp(rates), "worst_group": min(rates)}
         event = Evaluated(1, metrics, group_counts=counts, gap_source=GapSource.TEST.value)
         return Record(plain.experiment, [replace(Record.of(plain).start, groups=["f", "m", "x"]), event])
 
-    left_out, counted = record(1, 0.05), record(0, 0.9)
-    pair = Pair(left_out, counted)
-    assert pair.values("opportunity_gap") == pair.values("odds_gap") == pytest.approx((0.05, 0.05))
-    assert pair.unshared_groups == ["x"] and Pair(counted, counted).values("odds_gap") == (0.9, 0.9)
+    pair = Pair(record(0), record(size))
+    assert pair.values("parity_gap") == pytest.approx((0.9, 0.11))
+    assert [pair.effect(describe(name)).verdict for name in ("parity_gap", "worst_group")] == [verdict] * 2
 
 
 def test_a_named_method_is_one_change(plain, train):

@@ -4,7 +4,6 @@ import torch
 
 from ...core.spec.part import part
 from ...core.types import Tables
-from ...disparity.group_gaps import compared_values
 from .base import Evaluate
 
 ACROSS_CLIENTS = ("mean_client", "worst_client", "best_client")
@@ -18,7 +17,7 @@ class Accuracy(Evaluate):
     Records `accuracy` (0 to 1) and `loss` (nats per sample) on the test set. `mean_client` (unweighted), `worst_client`
     and `best_client` cover the honest evaluation clients that have validation samples, and `attacker_accuracy` is the
     mean of the malicious ones. If all are malicious, none is left out. With groups, `worst_group` is the lowest
-    accuracy of a group, on the samples of the gaps.
+    accuracy of any group, on the samples of the gaps.
 
     Personalised methods are evaluated with each client's personalised model. With a `personalise` part, it also records
     the gain over the global model on each client's validation samples (`gain_mean`, `gain_worst`, `gain_best`), the
@@ -60,8 +59,7 @@ def _worst_group(tables: Tables) -> dict[str, float]:
         return {}
     table = tables.counts.sum(0) if tables.group_counts is None else tables.group_counts
     sizes, correct = table.sum((1, 2)), table.diagonal(dim1=-2, dim2=-1).sum(-1).double()
-    accuracies, samples = (dict(zip(tables.groups, each.tolist(), strict=True)) for each in (correct / sizes, sizes))
-    return {"worst_group": min(compared_values(accuracies, samples).values(), default=math.nan)}
+    return {"worst_group": min((correct / sizes)[sizes > 0].tolist(), default=math.nan)}
 
 
 def _above(gained):

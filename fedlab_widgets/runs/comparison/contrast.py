@@ -10,13 +10,11 @@ from statistics import fmean
 import numpy as np
 
 from ...core.data.metrics import direction_of
-from ...core.events import Evaluated
 from ...core.language import translate
-from ...disparity.group_gaps import tiny_groups
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ...parts.fairness.base import PARTIAL
 from ..notices import Notices
-from ..report.predictions import gap_population, group_counts, group_sizes
+from ..report.predictions import gap_population, group_sizes
 from ..report.run_metrics import (
     BALANCED,
     BYTE_COLUMNS,
@@ -189,11 +187,6 @@ def _metric_notes(pairs: Sequence[Pair], judged: set[str]) -> Iterator[str]:
             yield translate("{metric} is defined for only {n} of the seeds.", metric=name, n=defined)
     if judged & {*GAPS, *OF_GROUPS}:
         yield from _gap_notes(pairs[0])
-        if unshared := sorted({group for pair in pairs for group in pair.unshared_groups}):
-            yield translate(
-                "Small groups that count in only one run's gap are left out of both; see their rates: {groups}.",
-                groups=", ".join(unshared),
-            )
 
 
 def _warning_notes(pairs: Sequence[Pair]) -> Iterator[str]:
@@ -265,7 +258,7 @@ def _direction_notes(record: Record, effects: dict[str, Effect]) -> Iterator[str
 
 
 def _gap_notes(pair: Pair) -> Iterator[str]:
-    """Which samples the gaps use, and the groups that have too few of them."""
+    """Which samples the gaps use."""
     events = [event for event in pair.evaluations if group_sizes(event)]
     if len(events) < 2:
         return
@@ -276,18 +269,6 @@ def _gap_notes(pair: Pair) -> Iterator[str]:
         yield translate("Gaps are measured on different samples.")
     else:
         yield translate("Gaps are measured on different samples: {first}, then {second}.", first=first, second=second)
-    if tiny := _tiny_groups(pair.after, events[1]):
-        yield translate(
-            "A gap may leave out groups with very few samples of a class: {groups}.", groups=", ".join(tiny)
-        )
-
-
-def _tiny_groups(record: Record, event: Evaluated) -> list[str]:
-    """The groups with very few samples, or with very few of one of two classes."""
-    counts = group_counts(event)
-    by_class = counts.sum(2).T.tolist() if counts is not None and counts.shape[1] == 2 else []
-    sizes = (dict(zip(record.start.groups, each, strict=True)) for each in (group_sizes(event), *by_class))
-    return list(dict.fromkeys(group for each in sizes for group in tiny_groups(each)))
 
 
 def _withheld(pairs: Sequence[Pair], name: str, constant: tuple[str, str]) -> str:

@@ -19,6 +19,7 @@ from ...core.errors import BadInput
 from ...core.sample_results import MAX_SAMPLES, Columns
 from ...disparity.criteria import CRITERIA, NEGATIVES, POSITIVES
 from ...disparity.gap_sources import GapSource
+from ...disparity.group_gaps import FEW
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ..report.run_metrics import GAPS, HELD_OUT_BALANCED, TEST_BALANCED
 from .record import Record
@@ -130,9 +131,9 @@ def _across_groups(record: Record, name: str, columns: Columns, recorded: float)
     ranked = sorted(filter(None, each), key=lambda its: its.value)
     if not ranked:
         return None
-    if name == "group_gap":
-        return _agreeing(_combined([ranked[0], ranked[-1]], [-1, 1]), recorded)
-    return _agreeing(ranked[0 if record.metric.higher_is_better else -1], recorded)
+    worst = ranked[0 if record.metric.higher_is_better else -1]
+    found = _combined([ranked[0], ranked[-1]], [-1, 1]) if name == "group_gap" else worst
+    return _agreeing(found, recorded) if found.samples >= FEW else None  # a few terms do not show their variance
 
 
 def _of_gap(record: Record, name: str, columns: Columns, recorded: float) -> Influence | None:

@@ -19,7 +19,6 @@ from .honest_clients import on_honest_clients
 from .influence import Influence, client_influences, influence, paired_error
 from .record import Curve, Record
 from .rule import RECENT, Effect, of_single_runs, of_totals, shows_variation, with_sign_test
-from .same_groups import on_same_groups
 from .same_samples import mismatch_of_test_sets, same_clients
 from .sampling_error import OF_GROUPS, client_scores, sampling_error
 
@@ -61,8 +60,7 @@ class Pair:
             common = before.evaluations.keys() & after.evaluations.keys()
             last = max((number for number in common if round is None or number <= round), default=0)
             self.rounds = last, last
-        before, after = on_honest_clients(before, after, self.rounds)
-        self.before, self.after, self.unshared_groups = on_same_groups(before, after, self.rounds)
+        self.before, self.after = on_honest_clients(before, after, self.rounds)
         self._influences: dict[str, tuple[Influence, Influence] | None] = {}
 
     @cached_property

@@ -20,7 +20,7 @@ from ...core.events import Evaluated, Event, Failed, RoundEnded, Started, Stoppe
 from ...core.sample_results import Columns, unpack_columns
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import Part, parts_in
-from ...disparity.group_gaps import Rate, tiny_groups
+from ...disparity.group_gaps import Rate
 from ...engine.metrics.early_stopping import Monitor, selects_model
 from ...experiments.experiment import Experiment
 from ...stored.migration import migrated
@@ -132,7 +132,7 @@ class Record:
         return dict(found)
 
     def group_accuracies(self, round: int) -> list[Rate]:
-        """Those of the groups that are not tiny. Without a favourable class, these are what a gap compares."""
+        """Those of the groups that have samples. Without a favourable class, these are what a gap compares."""
         event = self.evaluations.get(round)
         counts = group_counts(event) if event else None
         if counts is None or not (self.metric.is_class_accuracy and self.headlines[-1].predicts):
@@ -140,9 +140,7 @@ class Record:
         if self.experiment and self.experiment.task.has_noisy_counts:  # their margin would leave out the noise
             return []
         sizes, correct = counts.sum((1, 2)).tolist(), counts.trace(axis1=1, axis2=2).tolist()
-        rates = [rate for rate in map(Rate, self.start.groups, sizes, correct) if rate.n]
-        tiny = tiny_groups({rate.group: rate.n for rate in rates})
-        return [rate for rate in rates if rate.group not in tiny]
+        return [rate for rate in map(Rate, self.start.groups, sizes, correct) if rate.n]
 
     @property
     def has_rare_outcome(self) -> bool:

@@ -15,15 +15,16 @@ from ...core.data.metrics import NOISE_MARGIN
 from ...disparity.criteria import comparable
 from ...disparity.group_gaps import Rate, group_rates, ranked_gaps
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
-from ..report.gaps import compared_groups
 from ..report.predictions import group_counts, group_sizes
-from ..report.primary_metric import client_values
+from ..report.primary_metric import client_values, group_values
 from ..report.run_metrics import BALANCED, GAPS, IN_BITS, Metric
 from ..report.wider_intervals import design_effect
 from .record import Record
 from .rule import binomial_error, quantile
 
 OF_GROUPS = ("worst_group", "group_gap")
+# A group's error is at least what so many samples can change. Only six then show a change, as in a sign test.
+HANDFUL = 2.75
 
 
 def sampling_error(record: Record, metric: Metric, round: int) -> float:
@@ -158,7 +159,7 @@ def _gap_rates(record: Record, name: str, round: int) -> Sequence[Rate]:
 
 
 def _gap_error(rates: Sequence[Rate]) -> float:
-    return math.hypot(*(binomial_error(rate.rate, rate.n) for rate in rates)) if rates else math.nan
+    return math.hypot(*(max(binomial_error(rate.rate, rate.n), HANDFUL / rate.n) for rate in rates)) or math.nan
 
 
 def group_scores(record: Record, round: int) -> dict[str, tuple[float, int]]:
@@ -169,15 +170,26 @@ def group_scores(record: Record, round: int) -> dict[str, tuple[float, int]]:
     if not event.by_group:
         return {rate.group: (rate.rate, rate.n) for rate in record.group_accuracies(round)}
     sizes = dict(zip(record.start.groups, group_sizes(event), strict=False))
-    return {group: (value, sizes[group]) for group, value in compared_groups(event).items() if group in sizes}
+    return {group: (value, sizes[group]) for group, value in group_values([event]).items() if group in sizes}
 
 
 def _group_error(record: Record, name: str, round: int) -> float:
-    scores = [
-        (value, _score_error(record, record.metric.name, value, size, _class_sizes(record)))
-        for value, size in group_scores(record, round).values()
-    ]
+    scores = group_scores(record, round)
     if not scores:
         return math.nan
-    errors = [error for _, error in sorted(scores, key=lambda score: record.metric.sign * score[0])]
-    return errors[0] if name == "worst_group" else math.hypot(errors[0], errors[-1])
+    ranked = sorted(scores, key=lambda group: record.metric.sign * scores[group][0])
+    counts = group_counts(record.evaluations[round])
+    errors = []
+    for group in ranked[:1] if name == "worst_group" else (ranked[0], ranked[-1]):
+        class_sizes = [] if counts is None else counts[record.start.groups.index(group)].sum(1).tolist()
+        errors.append(_error_of_group(record, *scores[group], class_sizes or _class_sizes(record)))
+    return math.hypot(*errors)
+
+
+def _error_of_group(record: Record, value: float, samples: float, class_sizes: Sequence[int]) -> float:
+    name = record.metric.name
+    error = _score_error(record, name, value, samples, class_sizes)
+    if not is_fraction(record, name, value):
+        return max(error, HANDFUL * _as_loss(record, name, value) / max(samples, 1))
+    share = 1.0 if name == "accuracy" else _effective_share(record, name, class_sizes)
+    return max(error, HANDFUL / max(samples * share, 1))

@@ -6,15 +6,15 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from ...core.events import Evaluated
-from ...disparity.group_gaps import LEVEL, Gap, compared_values, criterion_gaps, lower_tail, simultaneous_gap
-from .primary_metric import group_values
+from ...disparity.group_gaps import LEVEL, Gap, lower_tail, simultaneous_gap, subset_gaps
 
 
 def signed_gaps(table: np.ndarray, groups: Sequence[str], favourable: int | None,
                 criterion: str = "parity") -> tuple[str, list[Gap]]:
-    """`criterion_gaps` with a sign that is comparable between rounds and runs: of two groups, second minus first."""
-    among, gaps = criterion_gaps(table, groups, favourable, criterion)
+    """The `subset_gaps` with the criterion's gap, largest first. Of two groups, it is the second minus the first."""
+    found = {among: sorted(gaps, key=lambda gap: -gap.points)
+             for among, gaps in subset_gaps(table, groups, favourable, criterion).items()}
+    among, gaps = max(found.items(), key=lambda item: item[1][0].points, default=("", []))
     if len(groups) == 2 and gaps and gaps[0].first.group == groups[0]:
         return among, [simultaneous_gap(gaps[0].second, gaps[0].first, gaps[0].comparisons)]
     return among, gaps
@@ -22,15 +22,11 @@ def signed_gaps(table: np.ndarray, groups: Sequence[str], favourable: int | None
 
 def gap_columns(table: np.ndarray, groups: Sequence[str], favourable: int | None,
                 criterion: str = "parity") -> dict[str, float]:
-    """The first of `signed_gaps` and its interval as fractions, for the lab's plot; empty if there is none."""
-    gap = next(iter(signed_gaps(table, groups, favourable, criterion)[1]), None)
-    return {"apart": gap.points / 100, "apart_lo": gap.low / 100, "apart_hi": gap.high / 100} if gap else {}
-
-
-def compared_groups(event: Evaluated) -> dict[str, float]:
-    """The primary metric of the groups behind `group_gap`, for an evaluation without a table of counts."""
-    sizes = dict(zip(event.by_group or (), event.group_sizes or (), strict=False))
-    return compared_values(group_values([event]), sizes)
+    """The first of any `signed_gaps` as a fraction, and an interval that holds whichever pair truly has it."""
+    if not (gaps := signed_gaps(table, groups, favourable, criterion)[1]):
+        return {}
+    low, high = max(gap.low for gap in gaps), max(gap.high for gap in gaps)
+    return {"apart": gaps[0].points / 100, "apart_lo": low / 100, "apart_hi": high / 100}
 
 
 def lagging_client(samples: np.ndarray, correct: np.ndarray) -> tuple[int, float] | None:

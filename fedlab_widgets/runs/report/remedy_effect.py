@@ -19,7 +19,7 @@ from ...core.errors import BadInput
 from ...core.events import Started
 from ...core.language import translate
 from ...disparity.gap_limits import best_within
-from ...disparity.group_gaps import FEW, Rate, criterion_gaps, exact_limits, too_small, wilson
+from ...disparity.group_gaps import Rate, criterion_gaps, exact_limits, wilson
 from ...experiments.remedies import remedies
 from ..comparison.rule import RECENT, binomial_error, of_single_runs, quantile
 from ..store.run_folder import SPEC
@@ -52,7 +52,7 @@ class Effect:
     """`before` is the run without a remedy, None where there is none. Above the line `possible` [n, 2] nobody can be;
     `corrected` [n, 2] is reached without training, by changing answers of the run before at random, group by group; a
     remedy should lie above it. None where that is not defined. `taken`: how many of 100 people got the good answer
-    before and after, where every group gets it less often. All of this is without the groups `left_out`.
+    before and after, where every group gets it less often.
     `clear`: whether the changes across and up are beyond chance."""
 
     whom: str
@@ -61,7 +61,6 @@ class Effect:
     possible: np.ndarray | None
     corrected: np.ndarray | None
     taken: tuple[float, float] | None = None
-    left_out: tuple[str, ...] = ()
     clear: tuple[bool, bool] = False, False
 
     @property
@@ -90,10 +89,8 @@ class Effect:
     @property
     def sentences(self) -> list[str]:
         """What the remedy moved, what it cost, and what is possible."""
-        note = [translate("Groups with fewer than {n} samples are left out: {groups}.", n=FEW,
-                          groups=", ".join(self.left_out))] if self.left_out else []
         if self.before is None:
-            return note
+            return []
         (across, up), (x, y) = self.after, self.before
         if self.whom == "clients":
             return [_change_text(WORST, y, up, self.clear[1]), _change_text(MEAN, x, across, self.clear[0])]
@@ -109,7 +106,7 @@ class Effect:
         if self.corrected is not None and closed:
             other = float(np.interp(across.value, *self.corrected.T))
             said.append(translate(RANDOM[(up.low > other) - (up.high < other) + 1], other=other))
-        return said + note
+        return said
 
 
 # Less, the same, more.
@@ -146,13 +143,7 @@ def effect(run: StoredRun, before: StoredRun | None = None) -> Effect:
                              _is_clear("worst_client", before, run, _worst_client)))
     start = next(e for e in run.events if isinstance(e, Started))
     good = favourable_of(run.experiment.task, start.groups)
-    # Otherwise the largest gap would often be that of a tiny group, which no mitigation moves.
-    tables = [table, *([_counts(before)] if before else [])]
-    small = too_small([gap for each in tables for gap in criterion_gaps(each, start.groups, good)[1]])
-    kept = ~np.isin(start.groups, small)
-    if np.count_nonzero(table.sum((0, 2, 3))[kept]) < 2:
-        kept[:], small = True, []
-    table, old = table * kept[:, None, None], tables[1] * kept[:, None, None] if before else None
+    old = _counts(before) if before else None
     place = _groups(table, start.groups, good)
     possible = corrected = taken = None
     if good is not None:
@@ -165,12 +156,12 @@ def effect(run: StoredRun, before: StoredRun | None = None) -> Effect:
         taken = None if old is None else _taken(old, table, good)
 
     def place_of(counts: np.ndarray) -> Place:
-        return _groups(counts * kept[:, None, None], start.groups, good)
+        return _groups(counts, start.groups, good)
 
     clear = (_is_clear("parity_gap", before, run, lambda each: _estimate(place_of(each).across)),
              _is_clear("accuracy", before, run, lambda each: _estimate(place_of(each).up)))
     return Effect(whom, place, None if old is None else _groups(old, start.groups, good), possible, corrected, taken,
-                  tuple(small), clear)
+                  clear)
 
 
 def without_remedy(run: StoredRun) -> StoredRun | None:

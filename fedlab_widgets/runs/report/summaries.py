@@ -14,16 +14,16 @@ from ...core.data.metrics import NOISE_MARGIN
 from ...core.events import Evaluated, Event, Failed, RoundEnded, Started, Stopped, evaluated_until, evaluation_at_stop
 from ...core.language import numerals, translate
 from ...disparity.criteria import CRITERIA, RATES
-from ...disparity.group_gaps import FEW, Gap, Rate, largest_gap, tiny_groups, too_small, wilson
+from ...disparity.group_gaps import FEW, Gap, Rate, criterion_gaps, too_small, wilson
 from ...disparity.reading import signed
 from ...engine.metrics.early_stopping import Monitor, selects_model
 from ...experiments.experiment import Experiment
 from ..comparison.constant import likeness_to_constant
 from ..comparison.record import Record
-from .gaps import compared_groups, lagging_client, signed_gaps
+from .gaps import lagging_client, signed_gaps
 from .headline_metric import ON_TEST_SET, formatted, headline_of, last_evaluation
 from .predictions import favourable_of, gap_population, group_counts, group_sizes, honest_counts
-from .primary_metric import PrimaryMetric, honest_values
+from .primary_metric import PrimaryMetric, group_values, honest_values
 from .run_metrics import claimed_headline
 from .wider_intervals import counts_persons, design_effect, widened
 
@@ -169,11 +169,11 @@ def disparity_summary(experiment: Experiment, events: Sequence[Event], criterion
         return Summary(translate("Parity gap"), translate("{points} points", points=numerals(f"{100 * parity:.1f}")),
                        translate("unsigned"), translate("The table of counts is too large to record, so the gap has "
                                                         "no sign or confidence interval."))
-    if len(groups := compared_groups(last)) > 1:
+    if len(groups := group_values([last])) > 1:
         named = {translate("group “{name}”", name=name): value for name, value in groups.items()}
         summary = _spread(translate("{metric} by group", metric=metric.title), named, metric)
-        tiny = tiny_groups(dict(zip(start.groups, last.group_sizes or (), strict=False)))
-        return summary._replace(text=_joined(summary.text, _unjudged(tiny), gap_samples(experiment, last)))
+        small = [group for group, size in zip(start.groups, last.group_sizes or (), strict=False) if size < FEW]
+        return summary._replace(text=_joined(summary.text, _unjudged(small), gap_samples(experiment, last)))
     if experiment.partition.splits_columns:
         return Summary(text=translate("All clients hold the same samples, so they cannot be compared."))
     return _clients(start, last, metric)
@@ -204,10 +204,9 @@ def _group_gap(experiment: Experiment, gaps: Sequence[Gap], start: Started, last
     if subset:
         what = translate("{rate}: {first} {a:.1f}%, {second} {b:.1f}%.", **rates,
                          rate=translate(RATES[subset].capitalize()))
-    pair = translate("This is the clearest gap of {n:,} groups; the interval allows for all pairs.",
+    pair = translate("This is the largest gap of {n:,} groups; the interval allows for all pairs.",
                      n=len(present)) if gaps[1:] else ""
-    widest = 100 * largest_gap([*present.values()])   # as in the history
-    largest = translate("The largest is {points:.1f} points.", points=widest) if widest > abs(gap.points) + 0.05 else ""
+    other = "" if gap.clear else _significant_gap(start, last, favourable, criterion)
     chance = "" if gap.clear else translate("With {n:,} samples, this could be chance.", n=gap.first.n + gap.second.n)
     if counts_persons(experiment):
         chance = "" if gap.clear else translate("This could be chance or noise.")
@@ -216,7 +215,16 @@ def _group_gap(experiment: Experiment, gaps: Sequence[Gap], start: Started, last
     return Summary(translate("Accuracy gap") if favourable is None else translate(CRITERIA[criterion].gap),
                    translate("{points} points", points=points),
                    translate("{first} − {second}, 95% CI {low} to {high}", low=low, high=high, **rates),
-                   _joined(what, gap_samples(experiment, last), pair, largest, chance, _unjudged(small)))
+                   _joined(what, gap_samples(experiment, last), pair, chance, other, _unjudged(small)))
+
+
+def _significant_gap(start: Started, last: Evaluated, favourable: int | None, criterion: str) -> str:
+    """Keeps a tiny group's chance result from hiding a real gap between others."""
+    clearest = criterion_gaps(np.array([group_counts(last)]), start.groups, favourable, criterion)[1][0]
+    if not widened(clearest, start, last, criterion).clear:
+        return ""
+    return translate("Another gap is significant: {first} − {second}, {points:.1f} points.",
+                     first=clearest.first.group, second=clearest.second.group, points=clearest.points)
 
 
 def _clients(start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:

@@ -20,10 +20,10 @@ from ...drawing.theme import ATOMS, LINES
 from ...experiments.experiment import Experiment
 from ...parts.evaluate.decomposition import Decomposition
 from ...runs.report.client_results import ClientResults
-from ...runs.report.gaps import compared_groups, gap_columns
+from ...runs.report.gaps import gap_columns
 from ...runs.report.headline_metric import headline_of
 from ...runs.report.predictions import favourable_of, group_counts
-from ...runs.report.primary_metric import PrimaryMetric, client_values
+from ...runs.report.primary_metric import PrimaryMetric, client_values, group_values
 from ...runs.report.run_metrics import claimed_headline
 from ...runs.store.lineage import marker
 from ..state.run_changes import Relation
@@ -202,7 +202,7 @@ class PlottedRun:
         }
         if (counts := group_counts(event)) is not None:
             row |= gap_columns(counts[None], groups, favourable_of(e.task, groups), "parity")
-        elif metric.kind != "classification" and len(values := compared_groups(event)) > 1:
+        elif metric.kind != "classification" and len(values := group_values([event])) > 1:
             row["apart"] = (
                 values[groups[1]] - values[groups[0]]
                 if len(groups) == 2

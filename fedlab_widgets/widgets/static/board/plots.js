@@ -246,7 +246,7 @@ const gapText = (st, v) => (!known(v) ? "–" : st.hasClasses() || st.inPercent(
 function groupGap(st, env) {
   const p = () => env.colours, inPoints = () => st.hasClasses() || st.inPercent();
   const name = () => (st.run.groups.length === 2 ? st.run.groups.map(groupName).reverse().join(" − ")
-    : st.hasClasses() ? translate("clearest gap") : translate("highest − lowest group"));
+    : translate("highest − lowest group"));
   const interval = (item) => (st.hasClasses() ? [item] : []);
   return {
     key: "gap", name: translate("Gap over rounds"), title: translate("Gap between groups"),
