@@ -50,8 +50,9 @@ class Started(Event):
     federation: dict[str, Any] | None = field(default=None, repr=False, compare=False)   # see `federation_format`
     positives: dict[str, str] = field(default_factory=dict)   # the class that each binary metric scores
     pooled: int = 0                 # the training samples of all clients, if one model trains on them centrally
+    reference_group: str = ""       # against which each other group has its gaps
     measured: ClassVar = ("settings", "federation")
-    optional: ClassVar = ("positives", "pooled")
+    optional: ClassVar = ("positives", "pooled", "reference_group")
 
 
 @dataclass(frozen=True)
@@ -120,9 +121,10 @@ class Evaluated(Event):
     test_by_class: list[list[int]] | None = field(default=None, repr=False, compare=False)
     secret_seed: int | None = field(default=None, repr=False)   # of the noise that a private evaluation adds to counts
     malicious: list[int] | None = None   # the places in `Started.clients` of those whom the client metrics leave out
-    measured: ClassVar = ("client_tests", "test_by_class")
+    test_counts: list[list[list[int]]] | None = field(default=None, repr=False, compare=False)   # as `group_counts`
+    measured: ClassVar = ("client_tests", "test_by_class", "test_counts")
     optional: ClassVar = ("gap_source", "group_counts", "group_sizes", "client_tests", "test_by_class", "secret_seed",
-                          "malicious")
+                          "malicious", "test_counts")
 
 
 @dataclass(frozen=True)

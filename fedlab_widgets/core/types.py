@@ -336,6 +336,7 @@ class Tables:
     group_sizes: list[int] | None = None     # their number in each group, if there is `by_group`
     client_tests: dict[str, list] | None = None   # as in `Evaluated`, if the clients have reported them
     malicious: Tensor | None = field(default=None, kw_only=True)   # [K], whom summaries over clients leave out
+    repeats_test_set: bool = field(default=False, kw_only=True)   # whether each client's own model has predicted it
 
 
 Stop = Callable[[], bool]

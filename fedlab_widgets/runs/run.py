@@ -84,6 +84,23 @@ class Run(StoredRun, MemberHints):
     # Reports
 
     @cached_property
+    def reported(self) -> dict[str, Any]:
+        """The row of `history` that summaries and tables report: of `selected_round`, or else of the last evaluation.
+
+        With groups, it also has ratios such as "parity_ratio", the test set's "test_parity_gap", and each group against
+        `evaluate.reference_group`, as in "parity_gap(Black - White)" and "parity_ratio(Black / White)". It is empty
+        before the first evaluation. Example: `run.reported["accuracy"]`.
+        """
+        from .report.run_metrics import derived_gaps
+
+        if not (row := self._reported_row):
+            return row
+        place = self.rows.index(row)
+        epsilon = float(self.history.epsilon.iloc[place])  # the guarantee's, which the events may lack
+        gaps = {name: values[place] for name, values in derived_gaps(self).items() if not np.isnan(values[place])}
+        return row | gaps | ({} if np.isnan(epsilon) else {"epsilon": epsilon})
+
+    @cached_property
     def groups(self) -> pd.DataFrame:
         """A data frame with each group's metrics on the held-out samples behind the gaps, in the round of `reported`.
 

@@ -20,6 +20,7 @@ from ..runs.report.run_metrics import (
     Metric,
     column_of,
     curve,
+    derived_gaps,
     describe,
     final_values,
     guarantee,
@@ -45,8 +46,7 @@ def compare(runs: Mapping[str, Run] | Iterable[Run], metric: str | None = None, 
 
     Args:
         runs: Runs by name, or runs alone, which are then named by the settings in which they differ.
-        metric: A column of `Run.history`, "epsilon", "megabytes", or a signed gap such as "parity_gap(men - women)".
-            Signed gaps subtract the first of two to six groups; "parity_gap" alone is the largest absolute difference.
+        metric: A metric of `Run.reported`, "megabytes", or the gap of any two groups, as in "parity_gap(men - women)".
             "upload_mb", "download_mb" and "seconds" are cumulative. By default the headline metric that the runs share.
         x: "rounds", "MB", "seconds" or "time".
 
@@ -116,11 +116,13 @@ class Comparison:
     def overlay(self, name: str, x: str = "rounds",
                 lines: Mapping[str, str] | None = None) -> tuple[Chart, list[dict[str, Any]]]:
         """The chart of one metric, and its numbers. `lines` selects runs by label; absent ones keep their colour."""
-        if name not in self.metrics:
+        pair = next((describe(name) for run in self.runs.values() if name not in self.metrics
+                     and derived_gaps(run, name)), None)   # any two groups can be asked for
+        if not (metric := self.metrics.get(name, pair)):
             raise BadInput(f"metric = {name!r} was not recorded by these runs; choose one of "
                            f"{', '.join(map(repr, self.metrics))}" if self.metrics else
                            "None of these runs has finished a round yet.")
-        metric, table, missing = self.metrics[name], [], []
+        table, missing = [], []
         marks: list[Mark] = []
         selected: list[str] = []
         for i, (called, key) in enumerate((lines or {key: key for key in self.runs}).items()):

@@ -11,6 +11,7 @@ from ..runs.comparison.changes_as_code import changed_settings
 from ..runs.comparison.contrast import Contrast
 from ..runs.comparison.difference import Difference
 from ..runs.comparison.record import Record
+from ..runs.report.gap_curves import listed_gaps
 from ..runs.run import Run
 from .sweep_results import Sweep
 
@@ -29,7 +30,8 @@ def difference(before: Result, after: Result, metric: str | None = None) -> Diff
         before: The reference: a run, a run with several `seeds`, or a list of runs that differ only in their seed,
             such as `Sweep.runs` returns. A sweep without axes can be passed as it is.
         after: The result to judge, in any of these forms.
-        metric: A metric of the runs' history to lead with. By default the one that the changed part aims at.
+        metric: A metric of `Run.reported` to lead with; by default, the one that the changed part aims at. A pair's
+            gap, such as "parity_gap(Black - White)", is judged by its size, and its ratio as the lower over the higher.
 
     Returns:
         A `Difference`. It prints as a table, and has `table()`, `verdicts` and `changes`.
@@ -97,5 +99,6 @@ def _check_metric(metric: str | None, records: Sequence[Record]) -> None:
     names = [name for record in records for name in (*record.scores, *record.costs)]
     if any(record.guarantee for record in records):
         names.append("epsilon")
-    if metric is not None and metric not in names:
+    if metric is not None and metric not in names and not any(record.curve(metric) for record in records):
+        names += [gap.name for gap in listed_gaps(records[0].events) if records[0].curve(gap.name)]
         raise BadInput(f"metric = {metric!r} cannot be compared; choose one of {', '.join(dict.fromkeys(names))}")

@@ -133,7 +133,7 @@ class RecordedComparison(Comparison):
         return {name: last for name, values in self._curves(run).items() if not math.isnan(last := last_of(values))}
 
     def curve(self, run: Run, name: str) -> list[float]:
-        return self._curves(run).get(name, [])
+        return self._curves(run).get(name) or curve(run, name)
 
     def guarantee(self, run: Run) -> Guarantee | None:
         terms = self._record(run).privacy

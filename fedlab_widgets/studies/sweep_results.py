@@ -16,13 +16,14 @@ from ..core.data.headline import Headline
 from ..core.errors import BadInput
 from ..core.spec.synonyms import MemberHints
 from ..core.user_files import write_files
+from ..disparity.gap_metrics import OVERALL, stem
 from ..drawing.chart import Axis, Chart, titled
 from ..drawing.spreadsheet import ENCODING, csv_text
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
 from ..runs.report.headline_metric import PERSONAL, personalises
 from ..runs.report.primary_metric import PrimaryMetric
-from ..runs.report.run_metrics import Metric, describe, reported_value
+from ..runs.report.run_metrics import Metric, derived_gaps, describe, reported_value
 from ..runs.run import Run
 from .sweep_automatic import ADJUSTED, Values
 from .sweep_methods import METHOD, row_name
@@ -345,10 +346,10 @@ class Sweep(MemberHints):
     def _with_column(self, data: pd.DataFrame, read: str) -> pd.DataFrame:
         if not len(data) or self.missing and read not in (*data, *APART):   # the missing runs may record it
             data = data.reindex(columns=[*self.axes, "status", read])
-        elif read in APART and read not in data:
+        elif read not in data and (read in APART or stem(read) in OVERALL):   # any pair of groups can be asked for
             finished = data.folder[data.status == "finished"]
             values = finished.map(lambda at: _from_rows(Run(self.path / at), read))
-            data = data.assign(**{read: values.astype(float)})
+            data = data.assign(**{read: values.astype(float)}) if read in APART or values.notna().any() else data
         return data
 
     def describe(self, read: str) -> Metric:
@@ -420,7 +421,8 @@ class Sweep(MemberHints):
 
 
 def _from_rows(run: Run, name: str) -> float:
-    return reported_value(run, name, [math.nan if row.get(name) is None else row[name] for row in run.rows])
+    gap = derived_gaps(run, name).get(name)
+    return reported_value(run, name, gap or [math.nan if row.get(name) is None else row[name] for row in run.rows])
 
 
 def written(path: str | Path | None, text: str, encoding: str) -> str:

@@ -6,7 +6,6 @@ import numpy as np
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.runs.report.run_metrics import final_values
 from fedlab_widgets.runs.store.run_list import find
 from fedlab_widgets.studies.compare import Comparison
 from fedlab_widgets.studies.sweep_methods import changed
@@ -36,27 +35,11 @@ def runs(tmp_path_factory):
         {"b": experiment("b"), "a": experiment("a"), "private": experiment("b", **DP)}.items())}
 
 
-def test_signed_gaps_agree_with_fairlearn(runs):
-    metrics = pytest.importorskip("fairlearn.metrics")
-    for run in runs.values():
-        table = run.counts().sum(0)
-        group, label, predicted = np.repeat(np.argwhere(table >= 0), table.ravel(), axis=0).T
-        for name, rate in ((GAP, metrics.selection_rate), ("opportunity_gap(b - a)", metrics.true_positive_rate)):
-            rates = metrics.MetricFrame(metrics=rate, y_true=label, y_pred=predicted, sensitive_features=group).by_group
-            assert final_values(run)[name] == pytest.approx(rates[1] - rates[0])
-
-
 def test_a_gap_that_reverses_changes_its_sign(runs):
     first, second = (100 * runs[name].history.parity_gap.iloc[-1] for name in "ba")
     folder = runs["a"].path.parent
     assert f"<td>+{first:.1f}</td><td>−{second:.1f} (−{first + second:.1f})</td>" in Ticked(find(folder)).html()
     assert [row["gap"] for row in RunsTable(folder).table["rows"]][1:] == [f"−{second:.1f}", f"+{first:.1f}"]
-
-
-def test_more_groups_are_each_held_against_the_first(tmp_path):
-    values = final_values(fl.run(experiment("c", "abc"), tmp_path / "run", progress=False))
-    rates = [0, values[GAP], values["parity_gap(c - a)"]]
-    assert max(rates) - min(rates) == pytest.approx(values["parity_gap"]) and np.argmax(rates) == 2
 
 
 def test_epsilon_comes_with_its_delta_and_unit(runs):

@@ -11,6 +11,7 @@ import numpy as np
 
 from ...core.data.metrics import direction_of
 from ...core.language import translate
+from ...disparity.gap_metrics import stem
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ...parts.fairness.base import PARTIAL
 from ..notices import Notices
@@ -108,7 +109,8 @@ class Contrast:
 
     def _further(self, pairs: Sequence[Pair]) -> list[str]:
         """The task's metrics, and the others that both runs have."""
-        return [*_measured(pairs, self._after.directions, any), *_measured(pairs, FURTHER, all)]
+        others = (*FURTHER, *self._after.main_pair)
+        return [*_measured(pairs, self._after.directions, any), *_measured(pairs, others, all)]
 
     def _obstacle(self, pairs: Sequence[Pair]) -> str:
         """Why nothing gets a verdict, or an empty string."""
@@ -137,7 +139,7 @@ class Contrast:
         return primary
 
     def _effect(self, pairs: Sequence[Pair], name: str) -> Effect:
-        metric = describe(name, self._after.metric, [*self._after.headlines, *self._before.headlines])
+        metric = describe(name, self._after.metric, [*self._after.headlines, *self._before.headlines], signed=False)
         metric = replace(metric, higher_is_better=self._after.directions.get(name, metric.higher_is_better))
         effect = pairs[0].effect(metric) if len(pairs) == 1 else _over_seeds(pairs, metric)
         values = effect.before, effect.after
@@ -280,9 +282,10 @@ def _withheld(pairs: Sequence[Pair], name: str, constant: tuple[str, str]) -> st
         return translate("Clients are not compared, because their validation samples differ.")
     if _definition(before, name) != _definition(after, name):
         return translate("The runs define {metric} differently.", metric=name)
-    if name in DISPARITIES and (before.start.groups, before.favourable) != (after.start.groups, after.favourable):
+    is_gap = stem(name) in DISPARITIES
+    if is_gap and (before.start.groups, before.favourable) != (after.start.groups, after.favourable):
         return translate("Gaps are not compared, because the groups or the favourable label differ.")
-    if name in DISPARITIES and any(constant):
+    if is_gap and any(constant):
         return translate("Gaps are not compared, because a constant prediction closes them without being fair.")
     if name in BYTE_COLUMNS and before.pools != after.pools:
         return translate("Bytes are not compared, because pooling the samples is not counted.")

@@ -17,11 +17,12 @@ import numpy as np
 from ...core.data.metrics import FROM_COUNTS, FROM_LOSS, FROM_SUMS, named
 from ...core.errors import BadInput
 from ...core.sample_results import MAX_SAMPLES, Columns
-from ...disparity.criteria import CRITERIA, NEGATIVES, POSITIVES
+from ...disparity.criteria import NEGATIVES, POSITIVES
+from ...disparity.gap_metrics import GapMetric, gap_named
 from ...disparity.gap_sources import GapSource
 from ...disparity.group_gaps import FEW
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
-from ..report.run_metrics import GAPS, HELD_OUT_BALANCED, TEST_BALANCED
+from ..report.run_metrics import HELD_OUT_BALANCED, TEST_BALANCED
 from .record import Record
 from .sampling_error import OF_GROUPS, client_scores, group_scores
 
@@ -69,11 +70,12 @@ def influence(record: Record, name: str, round: int) -> Influence | None:
         return None
     if name in ACROSS_CLIENTS:
         return _across_clients(record, name, value)
-    if name in (*GAPS, *OF_GROUPS, HELD_OUT_BALANCED):
-        on_test_set = record.evaluations[round].gap_source == GapSource.TEST
+    gap = gap_named(name, record.start.groups)
+    if gap or name in (*OF_GROUPS, HELD_OUT_BALANCED):
+        on_test_set = record.evaluations[round].gap_source == GapSource.TEST or (gap and gap.on_test_set)
         columns = _samples(record, "test" if on_test_set else "validation")
-        if name in GAPS:
-            return _of_gap(record, name, columns, value)
+        if gap:
+            return _of_gap(record, gap, columns, value)
         if name in OF_GROUPS:
             return _across_groups(record, name, columns, value)
         return _of_metric(record, "balanced_accuracy", columns, value)
@@ -136,19 +138,25 @@ def _across_groups(record: Record, name: str, columns: Columns, recorded: float)
     return _agreeing(found, recorded) if found.samples >= FEW else None  # a few terms do not show their variance
 
 
-def _of_gap(record: Record, name: str, columns: Columns, recorded: float) -> Influence | None:
-    """That of the two rates whose difference is the gap."""
+def _of_gap(record: Record, gap: GapMetric, columns: Columns, recorded: float) -> Influence | None:
+    """That of the two rates whose difference or ratio is the gap."""
     if "prediction" not in columns:
         return None
     is_positive = columns["target"] == record.favourable
     is_selected = columns["prediction"] == record.favourable
     subsets = {"": np.ones_like(is_positive), POSITIVES: is_positive, NEGATIVES: ~is_positive}
-    for among in CRITERIA[name.removesuffix("_gap")].among:
-        masks = (subsets[among] & (columns["group"] == group) for group in np.unique(columns["group"]))
+    groups = [record.start.groups.index(group) for group in gap.pair or record.start.groups]
+    for among in gap.among:
+        masks = (subsets[among] & (columns["group"] == group) for group in groups)
         rates = [_ratio(columns["key"][mask], is_selected[mask]) for mask in masks if mask.any()]
-        for pair in permutations(rates, 2):
-            if math.isclose(pair[1].value - pair[0].value, recorded, abs_tol=1e-6):
-                return _combined(pair, [-1, 1])
+        for low, high in permutations(rates, 2):
+            if gap.is_ratio and not high.value:
+                continue
+            value, slopes = gap.linearised(low.value, high.value)
+            if math.isclose(value, recorded, abs_tol=1e-6):
+                # One sample moves the value by its slope over the size of its group.
+                samples = 1 / (abs(slopes[0]) / low.samples + abs(slopes[1]) / high.samples)
+                return _combined((low, high), slopes)._replace(value=value, samples=samples)
     return None
 
 

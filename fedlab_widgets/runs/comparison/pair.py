@@ -10,9 +10,10 @@ import numpy as np
 
 from ...core.data.metrics import NOISE_MARGIN
 from ...core.events import Evaluated
+from ...disparity.gap_metrics import OVERALL, stem
 from ...disparity.gap_sources import GapSource
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
-from ..report.run_metrics import GAPS, HELD_OUT_BALANCED, TEST_BALANCED, TOTALS, Metric, describe
+from ..report.run_metrics import HELD_OUT_BALANCED, TEST_BALANCED, TOTALS, Metric, describe
 from ..report.wider_intervals import design_effect
 from ..store.lineage import branchings
 from .honest_clients import on_honest_clients
@@ -22,7 +23,8 @@ from .rule import RECENT, Effect, of_single_runs, of_totals, shows_variation, wi
 from .same_samples import mismatch_of_test_sets, same_clients
 from .sampling_error import OF_GROUPS, client_scores, sampling_error
 
-ON_GAP_SAMPLES = (*GAPS, *OF_GROUPS, HELD_OUT_BALANCED)
+TEST_GAPS = {name for name, gap in OVERALL.items() if gap.on_test_set}
+ON_GAP_SAMPLES = (*OVERALL.keys() - TEST_GAPS, *OF_GROUPS, HELD_OUT_BALANCED)
 ROUNDING = 1e-4  # the relative difference up to which two runs' losses are those of the same model
 
 
@@ -120,8 +122,8 @@ class Pair:
         if name not in self._influences:
             first = influence(self.before, name, self.rounds[0])
             second = first and influence(self.after, name, self.rounds[1])
-            if second and name in (*ON_GAP_SAMPLES, *ACROSS_CLIENTS):
-                has_same_samples = self.has_same_gap_samples if name in ON_GAP_SAMPLES else self.has_same_clients
+            if second and stem(name) in (*ON_GAP_SAMPLES, *ACROSS_CLIENTS):
+                has_same_samples = self.has_same_clients if name in ACROSS_CLIENTS else self.has_same_gap_samples
                 second = second if has_same_samples else second.on_other_samples()
             self._influences[name] = (first, second) if first and second else None
         return self._influences[name]
@@ -137,10 +139,10 @@ class Pair:
         has_own_validation = record.start.settings.get("own_validation", False)
         if name in ACROSS_CLIENTS:
             return has_own_validation
-        if name in ON_GAP_SAMPLES:
+        if stem(name) in ON_GAP_SAMPLES:
             return has_own_validation or all(event.gap_source == GapSource.TEST for event in self.evaluations)
         on_test_set = (*record.directions, "accuracy", "loss", "attack_success", TEST_BALANCED)
-        return name in on_test_set and record.start.test_rows > 0
+        return (name in on_test_set or stem(name) in TEST_GAPS) and record.start.test_rows > 0
 
     def client_effects(self) -> dict[int, Effect]:
         """By ID, each client's change in the primary metric; none unless they are the same clients.

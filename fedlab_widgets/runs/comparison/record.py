@@ -20,11 +20,13 @@ from ...core.events import Evaluated, Event, Failed, RoundEnded, Started, Stoppe
 from ...core.sample_results import Columns, unpack_columns
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import Part, parts_in
+from ...disparity.gap_metrics import gap_named
 from ...disparity.group_gaps import Rate
 from ...engine.metrics.early_stopping import Monitor, selects_model
 from ...experiments.experiment import Experiment
 from ...stored.migration import migrated
 from ..privacy.privacy_guarantees import privacy_guarantees
+from ..report.gap_curves import gap_curves, parity_gaps
 from ..report.headline_metric import headlines_of
 from ..report.predictions import favourable_of, group_counts
 from ..report.primary_metric import PrimaryMetric, client_history
@@ -52,6 +54,7 @@ class Record:
         self.left_out: frozenset[int] = frozenset()  # the clients that a comparison's summaries do not cover
         self.start = next(event for event in events if isinstance(event, Started))
         self.metric = PrimaryMetric.of([self.start])
+        self._gaps: dict[str, Curve] = {}
         end = next(event for event in reversed(events) if isinstance(event, (Started, Stopped, Failed)))
         self.finished = isinstance(end, Stopped) and end.reason == "finished"
         self.failed = isinstance(end, Failed)
@@ -251,8 +254,25 @@ class Record:
         objective = dict(task.get("objective") or {})
         return objective.get("sha256"), np.ravel(self.start.settings.get("targets", ())).tolist()
 
+    @cached_property
+    def main_pair(self) -> list[str]:
+        """Of several groups, the parity gap of the largest beside the reference. Small ones cannot blur its change."""
+        gaps = parity_gaps(self.events)
+        sizes = np.sum([client.get("groups", 0) for client in self.start.clients], 0)
+        if len(gaps) < 2 or not sizes.ndim:
+            return []
+        return [max(gaps, key=lambda gap: sizes[self.start.groups.index(gap.pair[0])]).name]
+
     def curve(self, name: str) -> Curve:
-        return self.costs.get(name) or self.scores.get(name, {})
+        return self.costs.get(name) or self.scores.get(name) or self._gap(name)
+
+    def _gap(self, name: str) -> Curve:
+        """A gap that the history lacks. It has no sign, because only its size can be better or worse."""
+        gap = gap_named(name, self.start.groups)
+        if gap and name not in (*GAPS, *self._gaps) and self.experiment:
+            favourable = favourable_of(self.experiment.task, self.start.groups)
+            self._gaps |= gap_curves(self.events, favourable, [gap], signed=False)
+        return self._gaps.get(name, {})
 
     def value(self, name: str, round: int) -> float:
         """A metric after a round; NaN if it was not measured. Without privacy, epsilon is infinite."""

@@ -12,12 +12,13 @@ from collections.abc import Sequence
 import numpy as np
 
 from ...core.data.metrics import NOISE_MARGIN
-from ...disparity.criteria import comparable
-from ...disparity.group_gaps import Rate, group_rates, ranked_gaps
+from ...disparity.criteria import subset
+from ...disparity.gap_metrics import GapMetric, gap_named
+from ...disparity.group_gaps import Rate, group_rates
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ..report.predictions import group_counts, group_sizes
 from ..report.primary_metric import client_values, group_values
-from ..report.run_metrics import BALANCED, GAPS, IN_BITS, Metric
+from ..report.run_metrics import BALANCED, IN_BITS, Metric
 from ..report.wider_intervals import design_effect
 from .record import Record
 from .rule import binomial_error, quantile
@@ -44,8 +45,8 @@ def _noise_error(record: Record, name: str, round: int) -> float:
 def _without_noise(record: Record, metric: Metric, round: int) -> float:
     name, start = metric.name, record.start
     value = record.value(name, round)
-    if name in GAPS:
-        return _gap_error(_gap_rates(record, name, round))
+    if gap := gap_named(name, start.groups):
+        return _gap_error(record, gap, round)
     if name in BALANCED:
         errors = [binomial_error(recall.rate, recall.n) for recall in record.recalls(name, round)]
         return math.hypot(*errors) / len(errors) if errors else math.nan
@@ -138,28 +139,32 @@ def _error_of_mean(scores: Sequence[tuple[float, float] | None]) -> float:
     return math.hypot(*errors) / len(errors) if errors else math.nan
 
 
-def _gap_rates(record: Record, name: str, round: int) -> Sequence[Rate]:
-    """The two rates on which a gap rests; none if they were not recorded.
+def _gap_error(record: Record, gap: GapMetric, round: int) -> float:
+    """That of the highest and the lowest rate; NaN if they were not recorded.
 
-    Equalised odds is the larger of two gaps. It rests on the less precise one, unless that is clearly the smaller.
+    Equalised odds is the worse of two values. It rests on the less precise one, unless that is clearly the better.
     """
-    event, reported = record.evaluations.get(round), record.value(name, round)
-    counts = group_counts(event) if event else None
+    event, reported = record.evaluations.get(round), record.value(gap.name, round)
+    counts = group_counts(event, gap.on_test_set) if event else None
     if counts is None:
-        return ()
-    candidates = {}
-    for table in comparable(counts[None], record.favourable, name.removesuffix("_gap")).values():
-        gaps = ranked_gaps(group_rates(table.sum(0), record.start.groups, record.favourable))
-        closest = min(gaps, key=lambda gap: abs(gap.points / 100 - reported))
-        rates = closest.first, closest.second
-        error = _gap_error(rates)
-        could_decide = closest.points / 100 + quantile(math.inf) * error >= reported
-        candidates[could_decide, error] = rates
-    return candidates[max(candidates)] if candidates else ()
+        return math.nan
+    errors = []
+    for among in gap.among:
+        table = subset(counts[None], record.favourable, among)[0]
+        rates = group_rates(table, record.start.groups, record.favourable)
+        compared = [rate for rate in rates if rate.n and rate.group in (gap.pair or record.start.groups)]
+        compared.sort(key=lambda rate: rate.rate)
+        if len(compared) < 2 or (gap.is_ratio and not compared[-1].positives):
+            continue
+        value, slopes = gap.linearised(compared[0].rate, compared[-1].rate)
+        error = math.hypot(slopes[0] * _rate_error(compared[0]), slopes[1] * _rate_error(compared[-1]))
+        lead = value - reported if gap.is_ratio else reported - value
+        errors.append((lead <= quantile(math.inf) * error, error))
+    return max(errors)[1] if errors else math.nan
 
 
-def _gap_error(rates: Sequence[Rate]) -> float:
-    return math.hypot(*(max(binomial_error(rate.rate, rate.n), HANDFUL / rate.n) for rate in rates)) or math.nan
+def _rate_error(rate: Rate) -> float:
+    return max(binomial_error(rate.rate, rate.n), HANDFUL / rate.n)
 
 
 def group_scores(record: Record, round: int) -> dict[str, tuple[float, int]]:

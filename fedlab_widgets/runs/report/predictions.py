@@ -68,8 +68,10 @@ def recorded(run: StoredRun) -> Iterator[tuple[Evaluated, np.ndarray]]:
             yield event, client_counts(event)
 
 
-def group_counts(event: Evaluated) -> np.ndarray | None:
-    """The counts [group, label, prediction] behind an evaluation's global gaps; None if they were not recorded."""
+def group_counts(event: Evaluated, on_test_set: bool = False) -> np.ndarray | None:
+    """The counts [group, label, prediction] behind the history's gaps, or of the test set; None if not recorded."""
+    if on_test_set:
+        return None if event.test_counts is None else np.array(event.test_counts)
     if event.group_counts is not None:
         return np.array(event.group_counts)
     return None if event.counts is None else client_counts(event).sum(0)

@@ -9,24 +9,24 @@ from dataclasses import dataclass, replace
 from itertools import accumulate
 from typing import Any
 
-import numpy as np
-
 from ...core.data.headline import Headline
 from ...core.data.metrics import direction_of
 from ...core.errors import BadInput
-from ...core.events import Evaluated, Event, Started
+from ...core.events import Event
 from ...core.language import translate
+from ...disparity.criteria import CRITERIA
+from ...disparity.gap_metrics import OVERALL, GapMetric, gap_named, stem
 from ...drawing.chart import last_of
 from ...drawing.numbers import significant
 from ...experiments.labels import capitalised
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS, CLIENT_GAINS
 from ..privacy.privacy_guarantees import Guarantee, guarantees_of
 from ..store.stored_run import StoredRun
+from .gap_curves import gap_curves, listed_gaps
 from .headline_metric import PERSONAL, headlines_of, last_evaluation, personalises
-from .predictions import favourable_of, group_counts
+from .predictions import favourable_of
 from .primary_metric import PrimaryMetric
 
-MOST_GROUPS = 6   # with more, only the largest gap is offered
 OF_PRIMARY = {"mean_client": "Mean client {}", "worst_client": "Worst client {}", "best_client": "Best client {}",
               "worst_group": "Worst group {}", "shared_accuracy": "Global model {}",
               "unseen_zero_shot": "Unseen client {} before adaptation", "unseen_client": "Unseen client {}",
@@ -37,8 +37,7 @@ ON_TEST_SET = "Personalised models are scored on the global test set here, not o
 WHY_BALANCED = ("Balanced accuracy is the mean recall of the classes, on {}. "
                 "It is added because the main metric can favour a model that ignores a class.")
 ONE_RUN = "Each ε holds for one run alone: several runs on the same data reveal more."
-GAPS = {"parity_gap": "Demographic parity difference", "opportunity_gap": "Equal opportunity difference",
-        "odds_gap": "Equalised odds difference"}
+GAPS = ("parity_gap", "opportunity_gap", "odds_gap")   # those of the history
 COSTS = {"loss": "Test loss", "epsilon": "Privacy spent (ε)", "megabytes": "Communication (MB)",
          "upload_mb": "Upload (MB)", "download_mb": "Download (MB)", "seconds": "Training time (s)",
          "simulated": "Simulated time (s)", "time": "Virtual time", "trips": "Client updates",
@@ -54,7 +53,7 @@ TEST_BALANCED, HELD_OUT_BALANCED = "test_balanced_accuracy", "held_out_balanced_
 BALANCED = {TEST_BALANCED: "the test set", HELD_OUT_BALANCED: "the validation samples or those of the gaps"}
 IN_BITS = ("global_disparity", "local_disparity", "unique", "redundant", "masked", "unique_corrected",
            "redundant_corrected", "masked_corrected")
-DISPARITIES = {*GAPS, "group_gap", *IN_BITS}   # a constant prediction can minimise these
+DISPARITIES = {*OVERALL, "group_gap", *IN_BITS}   # a constant prediction can minimise these
 # These depend on which samples form a client.
 OF_CLIENTS = {*ACROSS_CLIENTS, *CLIENT_GAINS, "unseen_zero_shot", "unseen_client", "unseen_personalised"}
 NO_METRICS = {"round", "bytes_up", "bytes_down",
@@ -96,8 +95,9 @@ class Metric:
         return ("" if not text.strip("0.") else "−" if value < 0 else "+" * (self.signed or change)) + text
 
 
-def describe(name: str, primary: PrimaryMetric = PrimaryMetric(), headlines: Sequence[Headline] = ()) -> Metric:
-    """The metric of a column, given the task's primary metric and what the runs' methods declare.
+def describe(name: str, primary: PrimaryMetric = PrimaryMetric(), headlines: Sequence[Headline] = (),
+             signed: bool = True) -> Metric:
+    """The metric of a column, given the task's primary metric, the runs' headlines and whether gaps are `signed`.
 
     >>> describe("worst_client").title, describe("parity_gap(men - women)").title
     ('Worst client accuracy (%)', 'Demographic parity difference, men − women (points)')
@@ -110,11 +110,8 @@ def describe(name: str, primary: PrimaryMetric = PrimaryMetric(), headlines: Seq
                       primary.higher_is_better, about=about)
     if name == f"attacker_{primary.name}":  # a defence should leave attackers with a poor model
         return Metric(name, f"Attackers' {primary.label}", "%" * primary.in_percent, not primary.higher_is_better)
-    gap, _, groups = name.partition("(")
-    if gap in GAPS and groups:
-        return Metric(name, f"{GAPS[gap]}, {groups[:-1].replace(' - ', ' − ')}", "points", signed=True)
-    if name in GAPS:
-        return Metric(name, f"{GAPS[name]}, absolute", "points", False)
+    if stem(name) in OVERALL:
+        return _gap_metric(name, OVERALL[stem(name)], signed)
     if name in BALANCED:
         return Metric(name, "Balanced accuracy", "%", True, about=WHY_BALANCED.format(BALANCED[name]))
     if name == "group_gap" and primary.in_percent:
@@ -128,6 +125,17 @@ def describe(name: str, primary: PrimaryMetric = PrimaryMetric(), headlines: Seq
     if name in ("accuracy", "attack_success"):
         return Metric(name, PrimaryMetric(name).title, "%", name == "accuracy")
     return Metric(name, primary.other(name).title, "", False if name.endswith("_gap") else direction_of(name))
+
+
+def _gap_metric(name: str, kind: GapMetric, signed: bool) -> Metric:
+    label = f"{CRITERIA[kind.criterion].name} {'ratio' if kind.is_ratio else 'difference'}"
+    label += " on the test set" * kind.on_test_set
+    unit, pair = "%" if kind.is_ratio else "points", name[len(kind.name) + 1:-1]
+    if not pair:
+        return Metric(name, label if kind.is_ratio else f"{label}, absolute", unit, kind.is_ratio)
+    if signed and len(kind.among) == 1:
+        return Metric(name, f"{label}, {pair.replace(' - ', ' − ')}", unit, signed=not kind.is_ratio)
+    return Metric(name, f"{label}, between {pair.replace(kind.operator, ' and ', 1)}", unit, kind.is_ratio)
 
 
 def claimed_headline(claim: str, usual: Headline, events: Sequence[Event]) -> Headline:
@@ -176,7 +184,7 @@ def curve(run: StoredRun, name: str) -> list[float]:
     """A metric in each round of `run.rows`; NaN where it was not evaluated. Costs are cumulative."""
     if name == "epsilon" and (spent := guarantee(run)):   # apart, since it may take an accountant's call per round
         return list(spent.by_round[:len(run.rows)])
-    return _curves(run).get(name, [math.nan] * len(run.rows))
+    return _curves(run).get(name) or derived_gaps(run, name).get(name, [math.nan] * len(run.rows))
 
 
 def reported_value(run: StoredRun, name: str, values: Sequence[float]) -> float:
@@ -196,9 +204,9 @@ def final_values(run: StoredRun) -> dict[str, float]:
 
 def in_order(names: Iterable[str], primary: str) -> list[str]:
     """Metric names for a menu: quality, fairness, the method's own metrics, then privacy and costs."""
-    order = [primary, "loss", *OF_PRIMARY, *GAPS, "", *COSTS]
+    order = [primary, "loss", *OF_PRIMARY, *GAPS, "", *COSTS, *OVERALL]
     return sorted(dict.fromkeys(names), key=lambda name: (
-        order.index(stem if (stem := name.partition("(")[0]) in order else ""), "(" not in name))
+        order.index(stem(name) if stem(name) in order else ""), "(" not in name))
 
 
 def cumulative_costs(rows: Sequence[Mapping[str, Any]]) -> dict[str, list[float]]:
@@ -218,26 +226,19 @@ def _curves(run: StoredRun) -> dict[str, list[float]]:
     found |= cumulative_costs(rows)
     if (leading := headlines(run)[0]).scale == "exp":
         found[column_of(leading)] = [leading.value(row) for row in rows]
-    return found | {name: [by_round.get(row["round"], math.nan) for row in rows]
-                    for name, by_round in _signed_gaps(run).items()}
+    return found | derived_gaps(run)
 
 
-def _signed_gaps(run: StoredRun) -> dict[str, dict[int, float]]:
-    """Each group's selection rate and true positive rate minus the first group's, by round.
-
-    The order of the groups belongs to the dataset, so a gap that reverses between two runs changes its sign.
-    """
-    groups = next((event.groups for event in run.events if isinstance(event, Started)), [])
-    try:
-        good = favourable_of(run.experiment.task, groups) if 2 <= len(groups) <= MOST_GROUPS else None
-    except BadInput:
+def derived_gaps(run: StoredRun, name: str = "") -> dict[str, list[float]]:
+    """In each round of `run.rows`, the gap with this name, or else the `listed_gaps`, unless the history has them."""
+    start = run._first_start()
+    if start is None or len(start.groups) < 2:
         return {}
-    found: dict[str, dict[int, float]] = {}
-    for event in run.events if good is not None else ():
-        if not isinstance(event, Evaluated) or (table := group_counts(event)) is None:
-            continue
-        for gap, predicted in (("parity_gap", table.sum(1)), ("opportunity_gap", table[:, good])):
-            rates = predicted[:, good] / np.where(predicted.any(1), predicted.sum(1), np.nan)
-            for group, rate in zip(groups[1:], rates[1:], strict=True):
-                found.setdefault(f"{gap}({group} - {groups[0]})", {})[event.round] = float(rate - rates[0])
-    return found
+    gaps = [gap_named(name, start.groups)] if name else listed_gaps(run.events)
+    try:
+        favourable = favourable_of(run.experiment.task, start.groups)
+    except BadInput:   # a part that is not defined in this process
+        return {}
+    curves = gap_curves(run.events, favourable, [gap for gap in gaps if gap and gap.name not in GAPS])
+    return {name: [curve.get(row["round"], math.nan) for row in run.rows] for name, curve in curves.items()
+            if curve and name not in run._reported_row}

@@ -13,6 +13,7 @@ from ...core.errors import BadInput
 from ...core.events import Event, RoundEnded, Shown, Started
 from ...core.version import REVISION, revision_of
 from ...engine.privacy.privacy_record import PrivacyRecord
+from ...engine.samples.gap_samples import GAP_METRICS
 from ...experiments.experiment import Experiment
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS, CLIENT_GAINS
 from ...stored.revisions import counted_attackers
@@ -58,6 +59,8 @@ def _reasons(e: Experiment | None, start: Started, known: Sequence[Event]) -> It
         yield f"it began with version {version}, which trained differently"
     if e is not None and _stops_by_clients(e) and counted_attackers(known):
         yield "its early stopping counted malicious clients, which client metrics now leave out"
+    if e is not None and _stopped_without_small_groups(e, start):
+        yield "its early stopping could leave out small groups, which gaps and the worst group now count"
     if e is None or not e.is_private:
         return
     from ...experiments.privacy_checks import budget_problems  # other runs need no accountant
@@ -71,6 +74,11 @@ def _reasons(e: Experiment | None, start: Started, known: Sequence[Event]) -> It
 
 def _stops_by_clients(e: Experiment) -> bool:
     return e.evaluate.prefers_validation or e.evaluate.monitor in (*ACROSS_CLIENTS, *CLIENT_GAINS)
+
+
+def _stopped_without_small_groups(e: Experiment, start: Started) -> bool:
+    is_earlier = not (start.reference_group or e.task.at_sites)
+    return is_earlier and len(start.groups) > 2 and e.evaluate.monitored and e.evaluate.monitor in GAP_METRICS
 
 
 def _draws_secret_noise(e: Experiment) -> bool:

@@ -190,20 +190,8 @@ class StoredRun:
         return None
 
     @cached_property
-    def reported(self) -> dict[str, Any]:
-        """The row of `history` that summaries and tables report: of `selected_round`, or else of the last evaluation.
-
-        It is empty before the first evaluation. Example: `run.reported["accuracy"]`.
-        """
-        row = self._reported_row
-        if not row:
-            return row
-        epsilon = float(self.history.epsilon.iloc[self.rows.index(row)])  # the guarantee's, which the events may lack
-        return row if np.isnan(epsilon) else row | {"epsilon": epsilon}
-
-    @cached_property
     def _reported_row(self) -> dict[str, Any]:
-        """The same entry of `rows`."""
+        """The entry of `rows` behind `Run.reported`."""
         events = (*self.events, evaluation_at_stop(self.events))
         last_round = max((event.round for event in events if isinstance(event, Evaluated)), default=None)
         return next((row for row in self.rows if row["round"] == (self.selected_round or last_round)), {})

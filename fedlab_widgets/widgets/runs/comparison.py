@@ -15,6 +15,7 @@ from ...drawing.svg import svg
 from ...experiments.experiment import Experiment
 from ...experiments.labels import path_label
 from ...runs.report.differences import differing, plain
+from ...runs.report.gap_curves import parity_gaps
 from ...runs.report.run_metrics import column_of, curve, guarantee
 from ...runs.report.run_names import line_styles
 from ...runs.run import Run
@@ -95,7 +96,7 @@ class Ticked:
                                           for run in self.listed.values()])
         found = self.results
         wanted = {plotted, *ALWAYS, *map(column_of, found.headlines), *(run.metric for run in found.runs.values())}
-        signed = [name for name in found.metrics if name.startswith("parity_gap(")]
+        signed = {gap.name for run in found.runs.values() for gap in parity_gaps(run.events)} & found.metrics.keys()
         wanted |= {*signed, *["parity_gap"] * (len(signed) != 1)}
         for name, metric in found.metrics.items():
             if name in wanted - {"epsilon"}:

@@ -27,6 +27,7 @@ from ...core.text import listed
 from ...core.threads import aside
 from ...core.user_files import free_path
 from ...runs.figures.over_rounds import AXES
+from ...runs.report.gap_curves import parity_gaps
 from ...runs.report.headline_metric import PERSONAL, personalises
 from ...runs.report.run_metrics import describe, final_values, guarantee, headlines
 from ...runs.run import Run
@@ -263,7 +264,8 @@ def _gap_and_epsilon(path: Path, _modified: int) -> dict[str, str]:
     """Cells that need the whole record, with their tooltips. Only the runs of the visible page are read."""
     try:
         run = Run(path)
-        gaps = {name: value for name, value in final_values(run).items() if name.startswith("parity_gap(")}
+        signed = [gap.name for gap in parity_gaps(run.events)]
+        gaps = {name: value for name, value in final_values(run).items() if name in signed}
         spent = guarantee(run)
     except BadInput:   # a damaged record: its state says so
         return {}

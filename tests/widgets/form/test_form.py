@@ -170,7 +170,7 @@ def test_every_control_in_the_page_belongs_to_a_field():
 TEXTS = {"hidden": "32, 16", "batch": "16", "clip": "2.5",
          "clients": "0, 1, 2", "name": "mine", "delta": "0.001", "cap": "5", "malicious": "1, 4",
          "epsilon": "1.5", "groups": "2", "monitor": "loss", "patience": "3", "target": "0.9",
-         "validation": "0.1", "adapt_steps": "3", "adapt_shots": "5"}
+         "validation": "0.1", "adapt_steps": "3", "adapt_shots": "5", "reference_group": "Female"}
 
 
 def another(leaf):
