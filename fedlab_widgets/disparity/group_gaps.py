@@ -169,12 +169,6 @@ def too_small(gaps: Sequence[Gap]) -> list[str]:
     return sorted({rate.group for each in gaps for rate in (each.first, each.second) if rate.n < FEW} - judged)
 
 
-def largest_gap(rates: Sequence[Rate]) -> float:
-    """The largest minus the smallest rate of the groups that have samples; NaN unless there are two."""
-    values = [each.rate for each in rates if each.n]
-    return max(values) - min(values) if len(values) > 1 else math.nan
-
-
 def lower_tail(n: int, k: int, total: int, good: int) -> float:
     """Fisher's exact test: P(X <= k) for a hypergeometric X and k below its mean. scipy.stats is slow to import."""
     others = total - n

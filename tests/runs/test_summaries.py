@@ -70,7 +70,7 @@ def test_the_interval_of_three_groups_is_wider():
 def test_a_tiny_group_counts_and_hides_no_significant_gap():
     gap = summaries(selected((300, 1000), (600, 1000), (1, 1)), ("north", "south", "coast"))[1]
     assert gap.value == "+70.0 points" and gap.note.startswith("coast − north, 95% CI −")
-    assert "south − north, 30.0" in gap.text
+    assert "south − north, +30.0" in gap.text
 
 
 def test_a_small_test_set_comes_with_its_interval():

@@ -21,7 +21,7 @@ from ...core.sample_results import Columns, unpack_columns
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import Part, parts_in
 from ...disparity.gap_metrics import gap_named
-from ...disparity.group_gaps import Rate
+from ...disparity.group_gaps import Rate, group_rates
 from ...engine.metrics.early_stopping import Monitor, selects_model
 from ...experiments.experiment import Experiment
 from ...stored.migration import migrated
@@ -142,8 +142,7 @@ class Record:
             return []
         if self.experiment and self.experiment.task.has_noisy_counts:  # their margin would leave out the noise
             return []
-        sizes, correct = counts.sum((1, 2)).tolist(), counts.trace(axis1=1, axis2=2).tolist()
-        return [rate for rate in map(Rate, self.start.groups, sizes, correct) if rate.n]
+        return [rate for rate in group_rates(counts, self.start.groups, None) if rate.n]
 
     @property
     def has_rare_outcome(self) -> bool:

@@ -11,13 +11,12 @@ from ...disparity.group_gaps import LEVEL, Gap, lower_tail, simultaneous_gap, su
 
 def signed_gaps(table: np.ndarray, groups: Sequence[str], favourable: int | None,
                 criterion: str = "parity") -> tuple[str, list[Gap]]:
-    """The `subset_gaps` with the criterion's gap, largest first. Of two groups, it is the second minus the first."""
-    found = {among: sorted(gaps, key=lambda gap: -gap.points)
-             for among, gaps in subset_gaps(table, groups, favourable, criterion).items()}
-    among, gaps = max(found.items(), key=lambda item: item[1][0].points, default=("", []))
-    if len(groups) == 2 and gaps and gaps[0].first.group == groups[0]:
-        return among, [simultaneous_gap(gaps[0].second, gaps[0].first, gaps[0].comparisons)]
-    return among, gaps
+    """All `subset_gaps`, largest first, and the subset of that one. Of two groups, each is second minus first."""
+    found = subset_gaps(table, groups, favourable, criterion)
+    gaps = sorted((gap for each in found.values() for gap in each), key=lambda gap: -gap.points)
+    among = next((among for among, each in found.items() if gaps[0] in each), "")
+    return among, [simultaneous_gap(gap.second, gap.first, gap.comparisons)
+                   if len(groups) == 2 and gap.first.group == groups[0] else gap for gap in gaps]
 
 
 def gap_columns(table: np.ndarray, groups: Sequence[str], favourable: int | None,
@@ -25,6 +24,7 @@ def gap_columns(table: np.ndarray, groups: Sequence[str], favourable: int | None
     """The first of any `signed_gaps` as a fraction, and an interval that holds whichever pair truly has it."""
     if not (gaps := signed_gaps(table, groups, favourable, criterion)[1]):
         return {}
+    gaps = gaps if len(groups) > 2 else gaps[:1]
     low, high = max(gap.low for gap in gaps), max(gap.high for gap in gaps)
     return {"apart": gaps[0].points / 100, "apart_lo": low / 100, "apart_hi": high / 100}
 

@@ -11,14 +11,15 @@ from pydantic import TypeAdapter, ValidationError
 from ...core.errors import BadInput
 from ...core.events import Evaluated, Started
 from ...core.spec.part import slot
-from ...disparity.criteria import RATES, subset
+from ...disparity.criteria import NEGATIVES, POSITIVES
+from ...disparity.gap_metrics import selection_rates
 from ...disparity.group_gaps import group_rates
 from ...parts.task.base import Task
 from ..store.run_folder import SPEC
 from ..store.stored_run import StoredRun
 from .predictions import favourable_of, group_counts, last_of_groups
 
-COLUMNS = {"selection rate": "selection_rate", "true positive rate": "tpr", "false positive rate": "fpr"}
+COLUMNS = {"": "selection_rate", POSITIVES: "tpr", NEGATIVES: "fpr"}
 
 
 def group_table(run: StoredRun) -> pd.DataFrame:
@@ -34,7 +35,7 @@ def group_table(run: StoredRun) -> pd.DataFrame:
         start = next(event for event in run.events if isinstance(event, Started))
         groups = groups or start.groups
         positive = _favourable_label(run, start)
-        rates = _rates(counts[None], start.groups, positive)
+        rates = _rates(counts, start.groups, positive)
         if positive is not None:  # it need not be the positive class of recall and precision
             heading = " ".join(filter(None, (f"rates of {start.labels[positive]}", heading)))
         for name in rates:
@@ -45,9 +46,8 @@ def group_table(run: StoredRun) -> pd.DataFrame:
     return pd.DataFrame(columns, index=pd.Index(groups, name="group")).rename_axis(columns=heading)
 
 
-def _rates(counts: np.ndarray, groups: list[str], positive: int | None) -> pd.DataFrame:
-    """The rates of counts [client, group, label, prediction]. A rate among no samples is NaN."""
-    total = counts.sum(0)
+def _rates(total: np.ndarray, groups: list[str], positive: int | None) -> pd.DataFrame:
+    """The rates of counts [group, label, prediction]. A rate among no samples is NaN."""
     table = pd.DataFrame(index=groups)
     table["accuracy"] = [each.rate for each in group_rates(total, groups, None)]
     table["samples"] = total.sum((1, 2))
@@ -55,10 +55,7 @@ def _rates(counts: np.ndarray, groups: list[str], positive: int | None) -> pd.Da
         return table
 
     table["base_rate"] = total[:, positive].sum(1) / table["samples"]
-    for among, name in RATES.items():
-        selected = subset(counts, positive, among).sum(0)
-        table[COLUMNS[name]] = [each.rate for each in group_rates(selected, groups, positive)]
-    return table
+    return table.assign(**{COLUMNS[among]: rates for among, rates in selection_rates(total, positive).items()})
 
 
 def _favourable_label(run: StoredRun, start: Started) -> int | None:

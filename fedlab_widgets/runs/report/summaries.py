@@ -14,7 +14,7 @@ from ...core.data.metrics import NOISE_MARGIN
 from ...core.events import Evaluated, Event, Failed, RoundEnded, Started, Stopped, evaluated_until, evaluation_at_stop
 from ...core.language import numerals, translate
 from ...disparity.criteria import CRITERIA, RATES
-from ...disparity.group_gaps import FEW, Gap, Rate, criterion_gaps, too_small, wilson
+from ...disparity.group_gaps import FEW, Gap, Rate, too_small, wilson
 from ...disparity.reading import signed
 from ...engine.metrics.early_stopping import Monitor, selects_model
 from ...experiments.experiment import Experiment
@@ -205,8 +205,11 @@ def _group_gap(experiment: Experiment, gaps: Sequence[Gap], start: Started, last
         what = translate("{rate}: {first} {a:.1f}%, {second} {b:.1f}%.", **rates,
                          rate=translate(RATES[subset].capitalize()))
     pair = translate("This is the largest gap of {n:,} groups; the interval allows for all pairs.",
-                     n=len(present)) if gaps[1:] else ""
-    other = "" if gap.clear else _significant_gap(start, last, favourable, criterion)
+                     n=len(present)) if len(present) > 2 else ""
+    clearest = widened(max(gaps, key=lambda each: each.least), start, last, criterion)   # a tiny group must not hide it
+    other = "" if gap.clear or not clearest.clear else translate(
+        "Another gap is significant: {first} − {second}, {points} points.", first=clearest.first.group,
+        second=clearest.second.group, points=numerals(signed(clearest.points)))
     chance = "" if gap.clear else translate("With {n:,} samples, this could be chance.", n=gap.first.n + gap.second.n)
     if counts_persons(experiment):
         chance = "" if gap.clear else translate("This could be chance or noise.")
@@ -216,15 +219,6 @@ def _group_gap(experiment: Experiment, gaps: Sequence[Gap], start: Started, last
                    translate("{points} points", points=points),
                    translate("{first} − {second}, 95% CI {low} to {high}", low=low, high=high, **rates),
                    _joined(what, gap_samples(experiment, last), pair, chance, other, _unjudged(small)))
-
-
-def _significant_gap(start: Started, last: Evaluated, favourable: int | None, criterion: str) -> str:
-    """Keeps a tiny group's chance result from hiding a real gap between others."""
-    clearest = criterion_gaps(np.array([group_counts(last)]), start.groups, favourable, criterion)[1][0]
-    if not widened(clearest, start, last, criterion).clear:
-        return ""
-    return translate("Another gap is significant: {first} − {second}, {points:.1f} points.",
-                     first=clearest.first.group, second=clearest.second.group, points=clearest.points)
 
 
 def _clients(start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:

@@ -19,8 +19,8 @@ from ...core.round_state import Round
 from ...core.threads import one_thread
 from ...core.types import RunState
 from ...core.user_code.cpu_only import cpu_only
-from ...disparity.criteria import comparable, criterion_key
-from ...disparity.group_gaps import group_rates, largest_gap
+from ...disparity.criteria import criterion_key
+from ...disparity.gap_metrics import GapMetric, selection_rates
 from ...engine.metrics.evaluation import predict_alike
 from ...engine.metrics.held_out import held_out_batches
 from ...engine.plan import Plan, prepare
@@ -121,14 +121,9 @@ def _results(plan: Plan, counts: np.ndarray, gap: str) -> dict[str, float]:
     objective = Objective.of(plan.world)
     if objective and objective.metric:
         found[objective.metric.name] = Scores.of_confusion(objective.metric, plan.world.data, confusion)
-    found["global_gap"] = _gap(plan, counts, gap)
-    local = np.array([_gap(plan, client[None], gap) for client in counts])
+    groups, favourable = plan.world.data.groups, good_label(plan.world)
+    found["global_gap"] = float(GapMetric(gap).values(selection_rates(counts.sum(0), favourable), groups))
+    local = GapMetric(gap).values(selection_rates(counts, favourable), groups)
     weights = counts.sum((1, 2, 3)) * np.isfinite(local)
     found["local_gap"] = np.nansum(local * weights) / weights.sum() if weights.any() else math.nan
     return found
-
-
-def _gap(plan: Plan, counts: np.ndarray, gap: str) -> float:
-    groups, favourable = plan.world.data.groups, good_label(plan.world)
-    subsets = comparable(counts, favourable, gap).values()
-    return max((largest_gap(group_rates(each.sum(0), groups, favourable)) for each in subsets), default=math.nan)
