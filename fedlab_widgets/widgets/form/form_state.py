@@ -26,7 +26,7 @@ SECTIONS = {
     "Model": ("net",),
     "Participation": ("schedule", "evaluate.adapt_steps", "evaluate.adapt_lr", "evaluate.adapt_shots"),
     "Local training": ("local", "distribute", "personalise"),
-    "Fairness": ("fairness", "evaluate.readings", "evaluate.reference_group"),
+    "Fairness": ("fairness", "evaluate.readings"),
     "Attack": ("attack", "probe"),
     "Communication": ("encode", "network"),
     "Privacy": ("privatise",),
