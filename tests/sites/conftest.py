@@ -117,6 +117,7 @@ def equals_simulation(files, tmp_path_factory):
             columns = columns.drop([c for c in columns if c in ("accuracy", "loss", *e.task.metrics) or "test" in c])
         pd.testing.assert_frame_equal(real.history[evaluated][columns], simulated.history[evaluated][columns],
                                       rtol=1e-6, atol=atol)
+        assert e.own_models or real.reported.get("test_parity_gap") == simulated.reported.get("test_parity_gap")
         assert real.history[["bytes_up", "bytes_down"]].equals(simulated.history[["bytes_up", "bytes_down"]])
         assert real.views == {name: simulated.views[name] for name in real.views}
         return simulated
