@@ -54,6 +54,11 @@ class Started(Event):
     measured: ClassVar = ("settings", "federation")
     optional: ClassVar = ("positives", "pooled", "reference_group")
 
+    @property
+    def samples_per_id(self) -> float:
+        """The size of the average training sample's ID: the most by which repeated persons multiply a variance."""
+        return self.settings.get("samples_per_id", 1.0)
+
 
 @dataclass(frozen=True)
 class RoundEnded(Event):

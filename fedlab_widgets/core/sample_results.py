@@ -15,7 +15,9 @@ Columns = dict[str, np.ndarray]  # by name, one value for each sample
 
 MAX_SAMPLES = 200_000  # of a set; with more, sampling error is negligible even without pairing
 # `score` is the primary metric of a single sample, where that is no function of the other columns.
+# `person` is the position of the first sample with the same ID, which discloses neither the IDs nor their order.
 DTYPES = {"target": "<u2", "prediction": "<u2", "group": "<u2", "client": "<u4", "loss": "<f4", "score": "<f4"}
+DTYPES["person"] = "<u4"
 DROPPED_BITS = 14  # of a float's 23: three significant digits remain, which halves its size
 
 

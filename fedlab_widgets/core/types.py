@@ -337,6 +337,9 @@ class Tables:
     client_tests: dict[str, list] | None = None   # as in `Evaluated`, if the clients have reported them
     malicious: Tensor | None = field(default=None, kw_only=True)   # [K], whom summaries over clients leave out
     repeats_test_set: bool = field(default=False, kw_only=True)   # whether each client's own model has predicted it
+    # For `Evaluate.later`: whether training ends here, and the `PersonTable` of `counts` if persons repeat.
+    is_last: bool = field(default=True, kw_only=True)
+    persons: Any = field(default=None, kw_only=True)
 
 
 Stop = Callable[[], bool]

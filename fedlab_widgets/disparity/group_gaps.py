@@ -5,12 +5,13 @@ from __future__ import annotations
 import itertools
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 
 import numpy as np
 
 from .criteria import comparable
+from .persons import GROUP, PersonTable
 
 LEVEL = 0.05            # the chance of any false finding in a family of comparisons
 Z = 1.959963984540054   # of a 95 % interval
@@ -28,6 +29,7 @@ class Rate:
     group: str
     n: int
     positives: int
+    effective_share: float = field(default=1.0, repr=False, compare=False)   # of n; below 1 if persons repeat
 
     @property
     def rate(self) -> float:
@@ -88,13 +90,13 @@ def _difference(p1: float, p2: float, first: Limits, second: Limits) -> tuple[fl
 
 def wilson(rate: Rate, z: float = Z) -> tuple[float, float]:
     """The 95 % limits of a rate, 0 to 1. Source: Wilson (1927)."""
-    n, p = rate.n, rate.rate
+    n, p = rate.n * rate.effective_share, rate.rate
     middle, half = p + z * z / (2 * n), z * math.sqrt(p * (1 - p) / n + z * z / (4 * n * n))
     return max(0.0, (middle - half) / (1 + z * z / n)), min(1.0, (middle + half) / (1 + z * z / n))
 
 
 @lru_cache(4096)
-def exact_limits(n: int, positives: int, comparisons: float = 1) -> Limits:
+def exact_limits(n: float, positives: float, comparisons: float = 1) -> Limits:
     """The Clopper–Pearson limits of a rate, 0 to 1, that hold with 95% for so many comparisons at once."""
     from scipy.special import betaincinv  # slow to import
 
@@ -111,9 +113,10 @@ def simultaneous_gap(first: Rate, second: Rate, comparisons: float = 1) -> Gap:
     """
     single = gap(first, second) if comparisons == 1 else None
     pooled = (first.positives + second.positives) / (first.n + second.n)
-    if single and (not single.clear or min(first.n, second.n) * min(pooled, 1 - pooled) >= 5):
+    effective = [(rate.n * rate.effective_share, rate.positives * rate.effective_share) for rate in (first, second)]
+    if single and (not single.clear or min(effective)[0] * min(pooled, 1 - pooled) >= 5):
         return single
-    limits = (exact_limits(rate.n, rate.positives, comparisons) for rate in (first, second))
+    limits = (exact_limits(n, positives, comparisons) for n, positives in effective)
     exact = Gap(first, second, *_difference(first.rate, second.rate, *limits), comparisons, EXACT)
     return single if single and exact.clear else exact
 
@@ -139,28 +142,30 @@ def ranked_gaps(rates: Sequence[Rate], families: int = 1) -> list[Gap]:
 
 
 def subset_gaps(counts: np.ndarray, groups: Sequence[str], favourable: int | None,
-                criterion: str = "parity") -> dict[str, list[Gap]]:
+                criterion: str = "parity", persons: PersonTable | None = None) -> dict[str, list[Gap]]:
     """The ranked gaps in each subset of counts [client, group, label, prediction] that a criterion compares."""
     subsets = comparable(counts, favourable or 0, "parity" if favourable is None else criterion)
-    return {among: ranked_gaps(group_rates(table.sum(0), groups, favourable), len(subsets))
+    return {among: ranked_gaps(group_rates(table.sum(0), groups, favourable, persons, among), len(subsets))
             for among, table in subsets.items()}
 
 
 def criterion_gaps(counts: np.ndarray, groups: Sequence[str], favourable: int | None,
-                   criterion: str = "parity") -> tuple[str, list[Gap]]:
+                   criterion: str = "parity", persons: PersonTable | None = None) -> tuple[str, list[Gap]]:
     """The one of the `subset_gaps` with the clearest gap.
 
     Equalised odds takes the larger of its two gaps, unless only the other is significant, or large enough to judge.
     """
-    found = subset_gaps(counts, groups, favourable, criterion)
+    found = subset_gaps(counts, groups, favourable, criterion, persons)
     rank = {among: (gap.clear, gap.clear or not gap.few, gap.points) for among, (gap, *_) in found.items()}
     return max(found.items(), key=lambda item: rank[item[0]], default=("", []))
 
 
-def group_rates(counts: np.ndarray, groups: Sequence[str], favourable: int | None) -> tuple[Rate, ...]:
+def group_rates(counts: np.ndarray, groups: Sequence[str], favourable: int | None,
+                persons: PersonTable | None = None, among: str = "") -> tuple[Rate, ...]:
     """Each group's selection rate in counts [group, label, prediction]; without a favourable label, its accuracy."""
     given = np.einsum("gll->g", counts) if favourable is None else counts[:, :, favourable].sum(1)
-    return tuple(map(Rate, groups, counts.sum((1, 2)).tolist(), given.tolist()))
+    shares = persons.effective_shares(favourable, [GROUP], among) if persons else np.ones(len(groups))
+    return tuple(map(Rate, groups, counts.sum((1, 2)).tolist(), given.tolist(), shares.tolist()))
 
 
 def too_small(gaps: Sequence[Gap]) -> list[str]:

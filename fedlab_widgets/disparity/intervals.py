@@ -14,7 +14,7 @@ import numpy as np
 from .pid import Disparity, Strata, drawn, last, solved
 
 PARTS = ("redundant", "unique", "masked")
-SPARSE = 5   # mean samples per cell below which resampling underestimates the bias, and no interval is given
+SPARSE = 5   # mean persons per cell below which resampling underestimates the bias, and no interval is given
 Ranges = Mapping[str, tuple[float, float]]
 
 
@@ -31,7 +31,7 @@ def confidence_intervals(found: Disparity, null: Ranges, draws: int = 200) -> di
         draws: The number of bootstrap tables. Large tables of three or more groups get fewer.
 
     Returns:
-        {part: (low, high)} in bits. NaN without counts, draws or null ranges, and for fewer than five samples per cell.
+        {part: (low, high)} in bits. NaN without counts, draws or null ranges, and for fewer than five persons per cell.
 
     Example:
         >>> from fedlab_widgets import decompose
@@ -40,12 +40,14 @@ def confidence_intervals(found: Disparity, null: Ranges, draws: int = 200) -> di
         True
     """
     strata = found.counts if isinstance(found.counts, Strata) else [] if found.counts is None else [found.counts]
-    sparse = sum(int(table.sum()) - SPARSE * _cells(table) for table in strata) < 0
+    samples = sum(table.sum() for table in strata)
+    sparse = (found.persons.person[-1] + 1 if found.persons else samples) < SPARSE * sum(map(_cells, strata))
     if not strata or not draws or sparse or math.isnan(null["unique"][1]):
         return dict.fromkeys(PARTS, (math.nan, math.nan))
     rng, draws = np.random.default_rng(0), drawn(draws, 0.95, "client", strata[0].shape)
-    resampled = last(solved([rng.multinomial(table.sum(), table.ravel() / table.sum(), draws).reshape(-1, *table.shape)
-                             for table in strata]))
+    tables = found.persons.resampled(draws, rng) if found.persons else [
+        rng.multinomial(table.sum(), table.ravel() / table.sum(), draws).reshape(-1, *table.shape) for table in strata]
+    resampled = last(solved(tables))
     ends = {}
     for name in PARTS:
         bits, values = getattr(found, name), resampled[name]

@@ -29,6 +29,7 @@ from functools import cached_property
 import numpy as np
 
 from ..readers.user_arrays import as_array
+from .persons import PersonTable
 from .pid_solver import ATOMS, atoms_any, atoms_binary, parts_from
 
 __all__ = ["Band", "Disparity", "atoms_binary", "band", "chance", "decompose"]
@@ -69,6 +70,7 @@ class Disparity:
     local_disparity: float
     gap: float = 0.0
     counts: np.ndarray | Strata | None = field(default=None, repr=False, compare=False)
+    persons: PersonTable | None = field(default=None, repr=False, compare=False)
 
     @cached_property
     def corrected(self) -> "Disparity | None":
@@ -82,7 +84,7 @@ class Disparity:
         """The 95% null range of each value, {name: (low, high)}. For the parts it is the one that all reports use."""
         if self.counts is None:
             return None
-        bands = {shuffle: band(self.counts, shuffle=shuffle) for shuffle in SHUFFLES}
+        bands = last(_bands(self.counts, 200, 0, 0.95, self.persons))
         sums = {"global_disparity": "everybody", "local_disparity": "client", "client_unique": "people"}
         found = furthest(bands.get)
         found.update({name: bands[shuffle][name] for name, shuffle in sums.items()})
@@ -180,11 +182,11 @@ def band(counts, draws=200, seed=0, level=0.95, shuffle="client"):
     Returns a `Band`, {atom: (lo, hi)} with `draws` and `level`. Raises ValueError on a bad table or argument.
     Source: none; the permutation test is standard, the choice of what is shuffled ours.
     """
-    return last(_band(counts, draws, seed, level, shuffle))
+    return _limits(last(solved(_permuted(counts, draws, seed, level, shuffle))), level)
 
 
-def _band(counts, draws, seed, level, shuffle):
-    """`band` in steps: yields the share that is done."""
+def _permuted(counts, draws, seed, level, shuffle, persons=None):
+    """The tables [draws, Z, Y, S] of a band, one batch for each stratum."""
     strata = counts if isinstance(counts, Strata) else [_checked(counts)]
     n = sum(table.sum() for table in strata)
     if strata[0].dtype.kind == "f":
@@ -192,19 +194,20 @@ def _band(counts, draws, seed, level, shuffle):
     if n >= 10**9:
         raise ValueError(f"counts sums to {n}; a null range requires fewer than 10**9 samples; use a subsample")
     draws, rng = drawn(draws, level, shuffle, strata[0].shape), np.random.default_rng(seed)
-    return _limits((yield from solved([dealt(table, shuffle, draws, rng) for table in strata])), level)
+    return persons.permuted(shuffle, draws, rng) if persons else [dealt(table, shuffle, draws, rng) for table in strata]
 
 
-def solved(strata):
-    """{atom: [B]} of count tables [B, Z, Y, S], one batch for each stratum; yields the share that is done."""
-    draws, n = len(strata[0]), sum(tables[0].sum() for tables in strata)
-    at_once, found = max(1, AT_ONCE // strata[0][0].size), {name: np.zeros(draws) for name in ATOMS}
+def solved(strata, done=0, of=1):
+    """{atom: [B]} of count tables [B, Z, Y, S], one batch for each stratum; yields the share done `of` such calls."""
+    sizes = np.array([tables.sum((1, 2, 3)) for tables in strata])
+    draws, at_once = len(strata[0]), max(1, AT_ONCE // strata[0][0].size)
+    found = {name: np.zeros(draws) for name in ATOMS}
     for start in range(0, draws, at_once):
-        for tables in strata:
-            size = tables[0].sum()
-            for name, bits in atoms_any(tables[start:start + at_once] / size)[0].items():
-                found[name][start:start + at_once] += size / n * bits
-        yield min(1.0, (start + at_once) / draws)
+        some = slice(start, start + at_once)
+        for tables, size in zip(strata, sizes[:, some], strict=True):
+            for name, bits in atoms_any(tables[some] / size[:, None, None, None])[0].items():
+                found[name][some] += size / sizes[:, some].sum(0) * bits
+        yield (done + min(1.0, some.stop / draws)) / of
     return found
 
 
@@ -217,7 +220,7 @@ def last(steps):
             return end.value
 
 
-def chance(counts, draws=200, seed=0, level=0.95):
+def chance(counts, draws=200, seed=0, level=0.95, persons=None):
     """What chance alone explains of the unique, the redundant and the masked part: a `Band` of these three, in bits.
 
     counts, draws, seed and level as in `band`. Its upper end is what chance reaches; it is the one that the record of
@@ -232,30 +235,32 @@ def chance(counts, draws=200, seed=0, level=0.95):
       redundant and masked, which shuffled groups do not show. Such a deal leaves the global disparity as it is and
       makes nearly all of it unique, so that unique is not held against it.
 
+    With the `PersonTable` of the counts, whole persons are shuffled; by default each sample is a person.
+
     >>> reached = chance([[[40, 20], [10, 30]], [[20, 40], [5, 60]]])
     >>> reached["unique"] == band([[[40, 20], [10, 30]], [[20, 40], [5, 60]]])["unique"], sorted(reached)
     (True, ['masked', 'redundant', 'unique'])
 
     Raises ValueError as `band` does. Source: none; ours.
     """
-    return last(chance_in_steps(counts, draws, seed, level))
+    return last(chance_in_steps(counts, draws, seed, level, persons))
 
 
-def chance_in_steps(counts, draws=200, seed=0, level=0.95):
+def chance_in_steps(counts, draws=200, seed=0, level=0.95, persons=None):
     """`chance` for a progress bar: yields the share that is done, 0 to 1, and returns the `Band`."""
-    bands = {}
-    for done, shuffle in enumerate(SHUFFLES):
-        bands[shuffle] = yield from _after(done, _band(counts, draws, seed, level, shuffle))
+    bands = yield from _bands(counts, draws, seed, level, persons)
     return furthest(bands.get)
 
 
-def _after(done, steps):
-    """The shares that one of the `SHUFFLES` yields, as shares of all of them, of which some are `done`."""
-    try:
-        while True:
-            yield (done + next(steps)) / len(SHUFFLES)
-    except StopIteration as end:
-        return end.value
+def _bands(counts, draws, seed, level, persons):
+    """The band of each of the `SHUFFLES`, in steps. That of "everybody" holds only for the global disparity."""
+    bands = {}
+    for done, shuffle in enumerate(SHUFFLES):
+        strata = _permuted(counts, draws, seed, level, shuffle, persons)
+        if shuffle == "everybody":
+            strata = [tables.sum(3, keepdims=True) for tables in strata]
+        bands[shuffle] = _limits((yield from solved(strata, done, len(SHUFFLES))), level)
+    return bands
 
 
 def drawn(draws, level, shuffle, shape):

@@ -14,7 +14,7 @@ from .pid_binary import _ratio, unique_two
 ATOMS = ("unique", "redundant", "masked", "client_unique", "global_disparity", "local_disparity")
 CLOSE = 3e-8  # nats between the two bounds at which we stop improving them
 SWEEPS = 2000
-SMALL = 400      # cells of a table, up to which the cone is as quick as the dual
+SMALL = 150      # cells of all tables together, up to which the cone is as quick as the dual
 UNSURE = 1e-6    # bits of `gap` beyond which the dual is not trusted
 
 
@@ -25,8 +25,8 @@ def atoms_any(p):
         return dict.fromkeys(ATOMS, nothing), nothing
     if p.shape[1] == 2:
         return atoms_binary(p), nothing
-    unique, gap = _several(p)
     whole, inside, mix = _disparities(p)
+    unique, gap = _several(p) if p.shape[3] > 1 else (whole, nothing)   # a single client reveals nothing
     parts = parts_from(whole, inside, mix, unique)
     return parts, np.minimum(gap, parts["unique"] - np.maximum(0, whole - mix))
 
@@ -53,7 +53,7 @@ def atoms_binary(p):
 def _several(p):
     """(unique [B], gap [B]) of distributions [B, Z, Y, S] with Z >= 3; large ones with two answers by their dual."""
     answers = p.sum((0, 1, 3)) > 0
-    if p[0].size <= SMALL or answers.sum() != 2 or (p.sum((0, 2, 3)) > 0).sum() < 3:
+    if p.size <= SMALL or answers.sum() != 2 or (p.sum((0, 2, 3)) > 0).sum() < 3:
         return np.array([_unique(table) for table in p]).T
     unique, gap = unique_two(p.sum(3)[:, :, answers], p.sum(2))
     for i in np.flatnonzero(gap > UNSURE):

@@ -23,6 +23,7 @@ from ..core.threads import one_thread
 from . import pid, private_tables
 from .criteria import CRITERIA, comparable, criterion_key
 from .intervals import Ranges, confidence_intervals
+from .persons import PersonTable
 from .pid import MOST_GROUPS, Disparity, Strata, decompose
 from .private_tables import Private, Released
 
@@ -50,6 +51,7 @@ class Predictions:
         columns: The original column names by role (outcome, prediction, group, client), which reports use.
         criterion: What `decomposition` and `reading` measure: "parity", "opportunity" or "odds"; see `under`.
         caveat: What the counts have that rules out null ranges and findings, such as "privacy noise".
+        persons: Which samples belong to one person, if some have several. All intervals then resample persons.
 
     Raises:
         BadInput: If the counts are invalid or do not match the names, `favourable` is not a label, or the criterion
@@ -72,6 +74,7 @@ class Predictions:
     columns: Mapping[str, str] = field(default_factory=dict)
     criterion: str = field(default="parity", kw_only=True)
     caveat: str = field(default="", kw_only=True)
+    persons: PersonTable | None = field(default=None, kw_only=True, repr=False)
 
     def __post_init__(self) -> None:
         counts, groups, labels = np.asarray(self.counts), tuple(map(str, self.groups)), tuple(map(str, self.labels))
@@ -138,7 +141,7 @@ class Predictions:
     def with_counts(self, counts: np.ndarray) -> Predictions:
         """A copy with other counts. Clients are renumbered if their number changes."""
         return replace(self, counts=counts, clients=self.clients if len(counts) == len(self.counts) else None,
-                       band=None)
+                       band=None, persons=self.persons and PersonTable.of(counts, self.persons.samples_per_id))
 
     # --- the table from other sides -----------------------------------------------------------------------------------
 
@@ -179,7 +182,10 @@ class Predictions:
         """The decomposition of `compared`, or of its noisy release. Raises BadInput with fewer than two groups."""
         if (self.joint.sum((1, 2)) > 0).sum() < 2:
             raise BadInput("counts must have samples in at least two groups; there is nothing to compare")
-        return decompose(self.compared if self.released is None else self.released.probabilities)
+        if self.released is not None:
+            return decompose(self.released.probabilities)
+        persons = self.persons and self.persons.among(self.favourable, CRITERIA[self.criterion].among)
+        return replace(decompose(self.compared), persons=persons)
 
     @cached_property
     def global_disparity(self) -> float:
@@ -190,6 +196,11 @@ class Predictions:
         seen = self.joint if self.released is None else self.released.probabilities
         return decompose(seen.sum(2, keepdims=True)).global_disparity
 
+    @property
+    def has_null_ranges(self) -> bool:
+        """Whether there is anything to permute. Noisy tables do not tell which samples belong to one person."""
+        return not (self.caveat or (self.private and self.persons))
+
     def chance(self, draws: int = 200) -> Mapping[str, tuple[float, float]]:
         """The null range {component: (low, high)} in bits, including the effect of any privacy noise.
 
@@ -199,15 +210,16 @@ class Predictions:
 
     def chance_in_steps(self, draws: int = 200) -> Generator[float, None, Mapping[str, tuple[float, float]]]:
         """Compute `chance` step by step, yielding the progress from 0 to 1."""
-        if self.band and not self.caveat:
+        if self.band and self.has_null_ranges:
             return self.band
-        if not draws or self.caveat:
+        if not (draws and self.has_null_ranges):
             return dict.fromkeys(ATOMS, (math.nan, math.nan))
         if self.private:
             return private_tables.chance(self.released, draws)
         tables = pid.drawn(draws, 0.95, "client", self.joint.shape)
         if tables not in self._chances:
-            self._chances[tables] = yield from pid.chance_in_steps(self.compared, tables)
+            persons = self.persons and self.decomposition.persons
+            self._chances[tables] = yield from pid.chance_in_steps(self.compared, tables, persons=persons)
         return self._chances[tables]
 
     def intervals(self, draws: int = 200) -> Ranges:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 import numpy as np
@@ -32,6 +32,7 @@ from .group_gaps import (
     too_small,
 )
 from .names import answer, capital, many, people, short, spoken
+from .persons import CLIENT, GROUP
 from .pid import Disparity
 from .predictions import ATOMS, Predictions
 from .private_tables import Private
@@ -183,7 +184,7 @@ class Reading:
         if not self.standing_out or not self.gap.clear or any(c.gap.points < 0 for c in self.standing_out):
             return None
         first, second = (
-            Rate(whole.group, whole.n - sum(r.n for r in own), whole.positives - sum(r.positives for r in own))
+            replace(whole, n=whole.n - sum(r.n for r in own), positives=whole.positives - sum(r.positives for r in own))
             for whole, own in ((self.gap.first, [c.gap.first for c in self.standing_out]),
                                (self.gap.second, [c.gap.second for c in self.standing_out])))
         rest = gap(first, second)
@@ -240,7 +241,7 @@ class Reading:
         if self.caveat:   # the rest states intervals
             return (headline(self),)
         data = [in_data(self)] if self.truth_known and not self.among else []
-        return headline(self), rates(self), *data, *other_pairs(self), capital(directions(self)) + "."
+        return headline(self), rates(self), *data, *other_pairs(self.pairs), capital(directions(self)) + "."
 
     @cached_property
     def in_bits(self) -> tuple[str, ...]:
@@ -259,26 +260,30 @@ def read(predictions: Predictions, draws: int = 200) -> Reading:
     """
     p, found, reached = predictions, predictions.decomposition, predictions.chance(draws)
     good, everybody, intervals = p.favourable, p.counts.sum(0), p.intervals(draws)
-    among, pairs = criterion_gaps(p.counts, p.groups, good, p.criterion)
-    counts, shown = subset(p.counts, good, among), pairs[0]
-    whole = counts.sum(0)
+    among, pairs = criterion_gaps(p.counts, p.groups, good, p.criterion, p.persons)
+    whole, shown = subset(p.counts, good, among).sum(0), pairs[0]
     others = [name for name in comparable(p.counts, good, "odds") if name != among and p.truth_known]
-    overall, real = (group_rates(table, p.groups, good) for table in (whole, whole.swapaxes(1, 2)))
+    overall = group_rates(whole, p.groups, good, p.persons, among)
+    real = group_rates(whole.swapaxes(1, 2), p.groups, good, p.persons and p.persons.as_labelled(), among)
     first, second = overall.index(shown.first), overall.index(shown.second)
     return Reading(
         p.groups, p.labels[good], int(np.sum(p.compared)), float(np.einsum("gll->", everybody) / everybody.sum()),
         shown, simultaneous_gap(real[first], real[second], shown.comparisons), overall, real,
-        _clients(p, counts, shown),
+        _clients(p, among, shown),
         tuple(Atom(a, getattr(found, a), getattr(found.corrected, a, math.nan), *reached[a], intervals[a])
               for a in ATOMS),
         p.global_disparity, found, p.held_out, p.private, p.columns, p.criterion, among,
         tuple(_error_gap(p, name, len(others)) for name in others), tuple(pairs), p.caveat)
 
 
-def _clients(p: Predictions, counts: np.ndarray, pooled: Gap) -> tuple[Client, ...]:
+def _clients(p: Predictions, among: str, pooled: Gap) -> tuple[Client, ...]:
     """Each client's gap between the groups of `pooled`. The intervals allow for that choice and for all clients."""
     a, b = p.groups.index(pooled.first.group), p.groups.index(pooled.second.group)
-    each = [group_rates(table, p.groups, p.favourable) for table in counts]
+    each = [group_rates(table, p.groups, p.favourable) for table in subset(p.counts, p.favourable, among)]
+    if p.persons:
+        shares = p.persons.effective_shares(p.favourable, [CLIENT, GROUP], among).tolist()
+        each = [tuple(replace(rate, effective_share=share) for rate, share in zip(*own, strict=True))
+                for own in zip(each, shares, strict=True)]
     comparisons = pooled.comparisons * sum(bool(r[a].n and r[b].n) for r in each)
     return tuple(Client(name, r, simultaneous_gap(r[a], r[b], comparisons) if r[a].n and r[b].n else None)
                  for name, r in zip(p.clients, each, strict=True))
@@ -287,9 +292,10 @@ def _clients(p: Predictions, counts: np.ndarray, pooled: Gap) -> tuple[Client, .
 def _error_gap(p: Predictions, among: str, subsets: int) -> ErrorGap:
     """The clearest gap in one of so many subsets, each of which is tested overall and within the clients."""
     counts, several = subset(p.counts, p.favourable, among), len(p.clients) > 1
-    shown = ranked_gaps(group_rates(counts.sum(0), p.groups, p.favourable), len(CRITERIA[p.criterion].among))[0]
+    rates = group_rates(counts.sum(0), p.groups, p.favourable, p.persons, among)
+    shown = ranked_gaps(rates, len(CRITERIA[p.criterion].among))[0]
     strict = simultaneous_gap(shown.first, shown.second, shown.comparisons * subsets * (2 if several else 1))
-    places = sum(c.gap.clear for c in _clients(p, counts, strict) if c.gap) if several else 0
+    places = sum(c.gap.clear for c in _clients(p, among, strict) if c.gap) if several else 0
     return ErrorGap(among, shown, places, strict.clear)
 
 
@@ -383,15 +389,15 @@ def in_data(r: Reading) -> str:
             f"{chance}.")
 
 
-def other_pairs(r: Reading) -> Iterator[str]:
+def other_pairs(pairs: Sequence[Gap]) -> Iterator[str]:
     """How the gap was chosen among more than two groups, the other significant gaps, and the groups left unjudged."""
-    if len(r.pairs) > 1:
-        yield f"The clearest gap of {len(r.pairs)} pairs of groups is shown; its interval allows for all pairs."
-        if more := [f"{people(g.first.group)} − {people(g.second.group)} ({signed(g.points)})" for g in r.pairs[1:]
+    if len(pairs) > 1:
+        yield f"The clearest gap of {len(pairs):,} pairs of groups is shown; its interval allows for all pairs."
+        if more := [f"{people(g.first.group)} − {people(g.second.group)} ({signed(g.points)})" for g in pairs[1:]
                     if g.clear]:
             yield f"Also significant: {_names(more)}."
-        if small := too_small(r.pairs):
-            yield f"Too small to judge, with fewer than {FEW} samples: {listed([*map(people, small)])}."
+        if small := too_small(pairs):
+            yield f"Too small to judge, with fewer than {FEW} samples: {_names(map(people, small))}."
 
 
 def directions(r: Reading) -> str:
@@ -421,6 +427,8 @@ def part(r: Reading, atom: Atom) -> str:
         return f"{name}; the client reveals the group at least as well as the predictions do."
     if r.caveat:
         return f"{name}; counts with {r.caveat} inflate this, and have no null range."
+    if not atom.known and r.private:
+        return f"{name}; no null range is available for these noisy tables."
     if not atom.known:
         return f"{name}; its null range has not been computed yet."
     if not atom.above:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from tempfile import gettempdir
 from typing import TYPE_CHECKING
 
@@ -223,7 +223,7 @@ def _reading(plan: Plan, state: RunState) -> float:
         tables = measure(plan, state, test_each=always)
         readings(e, tables, 0)
         quick = time.perf_counter() - start
-        slow_readings(e, tables, 0)
+        slow_readings(e, replace(tables, is_last=False), 0)
         slow = time.perf_counter() - start - quick
     rounds = max(e.rounds - e.evaluate.start + 1, 0)
     seconds = quick * (rounds // e.evaluate.every + 1) + slow * (rounds // SLOW_METRICS_INTERVAL + 1)

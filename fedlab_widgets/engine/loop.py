@@ -106,7 +106,7 @@ class _Loop:
             last = self.evaluator.evaluate(measurement, ended, phase_metrics)
             metrics = last.metrics
             if self.evaluator.schedule.includes_slow_metrics(self.driver.plan, state.round):
-                self.background.begin(self.driver, measurement.tables)
+                self.background.begin(self.driver, self.evaluator.for_slow_metrics(measurement.tables))
         if self.observe or self.experiment.evaluate.keeps_best:
             yield last, None
             is_best = self.monitor.best_round == state.round

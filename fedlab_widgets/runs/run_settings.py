@@ -11,11 +11,11 @@ from pathlib import Path
 import torch
 
 from ..core import kernels
-from ..core.data.persons import samples_per_id
 from ..core.threads import float32_convolutions, float32_products, is_deterministic
 from ..core.user_code.user_objects import code_versions
 from ..core.version import REVISION, __version__
 from ..engine.execution.executors import Executor, fitting
+from ..engine.metrics.held_out import repeats
 from ..engine.plan import Plan
 from ..engine.recording.scoring_record import scoring_record
 from ..parts.net.language_model import language_model
@@ -87,9 +87,7 @@ def _privacy(plan: Plan) -> Settings:
     if world.protects_persons:
         privacy["persons"] = world.protected_counts.tolist()
     if world.shards.ids is not None:
-        counts_persons = plan.experiment.task.has_noisy_counts
-        ids = world.shards.ids[world.shards.owners()[1]]
-        privacy["samples_per_id"] = 1.0 if counts_persons else round(samples_per_id(ids), 1)
+        privacy |= {"samples_per_id": repeats(plan), "permutes_ids": True}
     return privacy
 
 

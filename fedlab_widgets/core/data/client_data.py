@@ -88,6 +88,7 @@ class Data:
     test_client: Tensor | None = None     # like `client`, -1 for none; in a world, the clients are the partition's
     test_index: Tensor | None = None      # like `index`, if the test set was split off the user's dataset
     held_out: Tensor | None = None        # bool [N]: the samples that `validation` stands for, if no seed draws them
+    test_ids: Tensor | None = None        # like `ids`, of the test samples that were split off the user's dataset
 
     def __post_init__(self) -> None:
         if self.kind not in ("", *KINDS):

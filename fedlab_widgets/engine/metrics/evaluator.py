@@ -16,7 +16,7 @@ from ..execution.determinism import determinism
 from ..execution.retries import irreversible, with_plain_fallback
 from .client_tests import client_tests
 from .evaluation import readings
-from .held_out import sample_results
+from .held_out import person_table, sample_results
 from .schedule import EvaluationSchedule
 
 if TYPE_CHECKING:
@@ -107,6 +107,13 @@ class Evaluator:
         if self._monitor.selected_round == number:  # this state is gone when the run ends
             self._samples_of_best = self._sample_results()
         return event
+
+    def for_slow_metrics(self, tables: Tables) -> Tables:
+        """The latest round's tables, with what only the slow metrics need."""
+        driver = self._driver
+        with driver.seeded("evaluation", driver.state.round), determinism(driver.plan):
+            persons = person_table(driver.plan, driver.state, tables)
+        return replace(tables, persons=persons, is_last=self.schedule.is_last(driver.plan, driver.state.round))
 
     def final_samples(self) -> dict[str, Any] | None:
         """Each held-out sample's result under the reported model, unless that was selected before a resume."""

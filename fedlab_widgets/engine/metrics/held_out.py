@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import Any
 
+import numpy as np
 import torch
 from torch import Tensor
 
 from ...core.data.activation import without_logarithm
 from ...core.data.metrics import FROM_COUNTS, Metric
+from ...core.data.persons import samples_per_id
 from ...core.data.scores import Scores
 from ...core.data.targets import class_scores
 from ...core.data.thresholds import with_thresholds
 from ...core.evaluation.blocks import Batch
-from ...core.sample_results import MAX_SAMPLES, pack_columns
+from ...core.sample_results import MAX_SAMPLES, Columns, pack_columns
 from ...core.spec.secrecy import chosen_secrecy
-from ...core.types import RunState
+from ...core.types import Interrupted, RunState, Tables
 from ...core.user_code.user_objects import implements
 from ...core.world import World
+from ...disparity.persons import PersonTable
 from ...parts.partition.changing import in_round
 from ..plan import Plan
 from .evaluation import predict_alike
@@ -56,42 +60,65 @@ def held_out_batches(
             yield int(places[batch.owner]), batch
 
 
-@torch.no_grad()
 def sample_results(plan: Plan, state: RunState) -> dict[str, Any] | None:
-    """The field `Stopped.samples` for the models of `state`; None if the run may not or cannot record it.
-
-    Clients with their own models each predict the whole test set, so only their validation samples are recorded.
-    """
-    plan = in_round(plan, state.round)
-    e, world = plan.experiment, plan.world
-    holds_secrets = e.task.at_sites or e.task.has_noisy_counts or chosen_secrecy(e)
-    if holds_secrets or implements(world.task, "evaluate_models") or len(world.data.labels) > MAX_CLASSES:
+    """The field `Stopped.samples` for the models of `state`; None if the run may not or cannot record it."""
+    if chosen_secrecy(plan.experiment):
         return None
+    found = {on: pack_columns(columns) for on in ("validation", "test") if (columns := _columns(plan, state, on))}
+    return {"round": state.round, **found} if found else None
+
+
+def repeats(plan: Plan) -> float:
+    """The `samples_per_id` of the training samples; 1 without IDs, and if evaluations count each person once."""
+    shards = plan.world.shards
+    if shards.ids is None or plan.experiment.task.has_noisy_counts:
+        return 1.0
+    return round(samples_per_id(shards.ids[shards.owners()[1]]), 1)
+
+
+def person_table(plan: Plan, state: RunState, tables: Tables) -> PersonTable | None:
+    """The persons behind an evaluation's counts, if groups are compared and persons repeat."""
+    if len(tables.groups) < 2 or not tables.counts.any() or (size := repeats(plan)) == 1:
+        return None
+    columns = {}
+    with suppress(Interrupted, RuntimeError, MemoryError):  # the round is complete, and must not be lost
+        columns = _columns(plan, state, "validation")
+    return PersonTable.of(tables.counts.numpy(), size, [columns])
+
+
+@torch.no_grad()
+def _columns(plan: Plan, state: RunState, on: str) -> Columns:
+    """Each sample's result; empty if they are unavailable, as on the test set for clients with their own models."""
+    plan = in_round(plan, state.round)
+    task, world = plan.experiment.task, plan.world
+    if task.at_sites or task.has_noisy_counts or implements(world.task, "evaluate_models"):
+        return {}
     offsets = plan.logit_offsets(state)
     alike = predict_alike(plan, offsets)
     included = plan.scored_clients
-    sets = {"validation": Samples.held_out(world, plan.panel, included)}
-    if alike:
-        sets["test"] = Samples.test_set(world)
-
-    found: dict[str, Any] = {}
-    for on, samples in sets.items():
-        if not _can_record(world, len(samples.rows)):
-            continue
-        batches = held_out_batches(plan, state, on, included, alike, [OUTPUTS])
-        each = [_results(world, batch, None if offsets is None else offsets[place].cpu()) for place, batch in batches]
-        columns = {name: torch.cat([results[name] for results in each]) for name in each[0]}
-        if on == "validation":
-            columns["client"] = plan.evaluation_clients[samples.owner]
-            order = samples.original_order(world.shards)
-            columns = {name: values[order] for name, values in columns.items()}
-        found[on] = pack_columns({name: values.numpy() for name, values in columns.items()})
-    return {"round": state.round, **found} if found else None
+    samples = Samples.test_set(world) if on == "test" else Samples.held_out(world, plan.panel, included)
+    if (on == "test" and not alike) or not _can_record(world, len(samples.rows)):
+        return {}
+    batches = held_out_batches(plan, state, on, included, alike, [OUTPUTS])
+    each = [_results(world, batch, None if offsets is None else offsets[place].cpu()) for place, batch in batches]
+    columns = {name: torch.cat([results[name] for results in each]) for name in each[0]}
+    ids = world.data.test_ids
+    if on == "validation":
+        columns["client"] = plan.evaluation_clients[samples.owner]
+        order = samples.original_order(world.shards)
+        columns = {name: values[order] for name, values in columns.items()}
+        known = world.shards.ids if world.data.is_validation is None else None
+        ids = None if known is None else known[samples.rows[order]]
+    found = {name: values.numpy() for name, values in columns.items()}
+    if ids is not None and len(ids) == len(samples.rows):  # the user's own sets have none
+        _, first, person = np.unique(ids.cpu().numpy(), return_index=True, return_inverse=True)
+        found["person"] = first[person]
+    return found
 
 
 def _can_record(world: World, samples: int) -> bool:
     if world.data.kind in ("classification", "regression", "language"):
-        return 0 < samples <= MAX_SAMPLES
+        return 0 < samples <= MAX_SAMPLES and len(world.data.labels) <= MAX_CLASSES
     return 0 < samples <= MAX_SCORED_ALONE and recorded_metrics(world)[0].key in FROM_COUNTS
 
 

@@ -49,10 +49,12 @@ class EvaluationSchedule:
         """Whether each client is scored on its own test samples, because this model may be the run's result."""
         return number == plan.experiment.rounds or plan.experiment.evaluate.monitored
 
+    def is_last(self, plan: Plan, number: int) -> bool:
+        """Whether training ends with this round. Ask once the monitor has seen its metrics."""
+        return number == plan.experiment.rounds or bool(self._monitor.verdict)
+
     def includes_slow_metrics(self, plan: Plan, number: int) -> bool:
-        """Whether the slow metrics are computed. Ask once the monitor has seen the round's other metrics."""
-        is_last = number == plan.experiment.rounds or bool(self._monitor.verdict)
-        return is_last or number % SLOW_METRICS_INTERVAL == 0
+        return self.is_last(plan, number) or number % SLOW_METRICS_INTERVAL == 0
 
     def lacks_test_set(self, plan: Plan, number: int) -> bool:
         """Whether a run that stops after this round has not yet scored its personalised models on the test set."""

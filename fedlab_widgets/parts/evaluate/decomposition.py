@@ -25,9 +25,10 @@ class Decomposition(Evaluate):
     Uses the count table [group, prediction, client] of the validation samples. Records the plug-in estimates
     `global_disparity`, `local_disparity`, `unique`, `redundant` and `masked`, the solver's remaining gap
     `disparity_gap`, and `unique_corrected` and so on, which subtract the small-sample bias. The slower `unique_lo`,
-    `unique_hi` and so on are the 95% null range (`pid.chance`), from 200 draws, or fewer with three or more groups. The
-    seed is the same in every round, so the fairness panel shows the same range. Metrics are NaN without groups or
-    samples, and with more than ten groups or twenty classes.
+    `unique_hi` and so on are the 95% null range (`pid.chance`), from 200 permutations of the persons. With three or
+    more groups there may be fewer, and only the last round has them. The seed is the same in every round, so the
+    fairness panel shows the same range. Metrics are NaN without groups or samples, and with more than ten groups or
+    twenty classes.
 
     With `epsilon`, all of these are computed from tables with Laplace noise, released anew at each evaluation
     (`private_tables.release`). The record determines the noise, so a report repeats the release, and reveals
@@ -88,10 +89,12 @@ class Decomposition(Evaluate):
                 | {f"{name}_corrected": getattr(found.corrected, name, math.nan) for name in ATOMS} | spent)
 
     def later(self, tables, round):
-        table = self._table(tables)
-        if table is None or tables.noisy:   # a permutation would take noisy counts as exact
+        # A permutation would take noisy counts as exact, and the persons would disclose more than the noisy tables.
+        is_unknown = tables.noisy or (tables.persons and self.epsilon is not None)
+        is_slow = len(tables.groups) > 2 and not tables.is_last   # each permutation needs an optimisation
+        if is_unknown or is_slow or (table := self._table(tables)) is None:
             return {}
-        reached = chance(table) if self.epsilon is None else private_tables.chance(table)
+        reached = chance(table, persons=tables.persons) if self.epsilon is None else private_tables.chance(table)
         return {f"{name}_{end}": reached[name][i] for name in ATOMS for i, end in enumerate(("lo", "hi"))}
 
     def _table(self, tables):

@@ -189,6 +189,7 @@ class Arrays(Supervised):
                     source_size=len(given), integer_inputs=self.integer_inputs, **trained, unlabelled=unlabelled,
                     columns=tuple((schema_of(self) or {}).get("columns", ())), **self.data_fields(),
                     test_client=test_client,
+                    test_ids=torch.from_numpy(rows["ids"])[test[:len(rows["ids"])]] if "ids" in rows else None,
                     test_index=None if self.appended else torch.from_numpy(of_given["index"])[test])
         held = {name.removeprefix("validation_"): torch.from_numpy(values) for name, values in rows.items()
                 if name.startswith("validation_")}

@@ -23,7 +23,7 @@ class Sets(NamedTuple):
 
     Attributes:
         validation: Those of the user's own validation set.
-        keys: The "times", "ids" and "hashes" of the training samples, as far as there are any.
+        keys: The "times", "ids" and "hashes" of the training samples and the "test_ids", as far as there are any.
         notes: What the user must be told.
     """
 
@@ -40,10 +40,11 @@ def sets_of(contents: Contents, task: Datasets) -> Sets:
     if task.disjoint_test:
         sets = _without_repetitions(contents, sets)
     own, start = len(contents.positions), contents.validation_start
+    test_ids = {"test_ids": sets.keys["ids"][sets.test]} if "ids" in sets.keys else {}
     return sets._replace(
         validation=torch.cat([sets.validation, torch.arange(start, len(contents.source))]),
         test=torch.cat([sets.test, torch.arange(own, start)]),
-        keys={name: values[sets.train] for name, values in sets.keys.items()},
+        keys={name: values[sets.train] for name, values in sets.keys.items()} | test_ids,
     )
 
 

@@ -13,7 +13,6 @@ from ...disparity.group_gaps import Rate
 from ..report.headline_metric import personalises
 from ..report.predictions import group_counts
 from ..report.run_metrics import BALANCED, TEST_BALANCED, describe
-from ..report.wider_intervals import design_effect
 from .record import Record
 from .rule import Effect, quantile
 from .sampling_error import sampling_error
@@ -65,7 +64,7 @@ def _has_skill(record: Record, round: int) -> bool:
             if record.value(name, round) - margin > 0.5:
                 return True
     recalls = record.recalls(TEST_BALANCED, round)
-    if len(recalls) > 1 and _beats_chance(recalls, design_effect(record.start)):
+    if len(recalls) > 1 and _beats_chance(recalls, record.start.samples_per_id):
         return True
     sizes = np.array([recall.n for recall in recalls])
     is_cross_entropy = record.loss_definition[0] is None and not record.start.settings.get("weighs_classes")
@@ -74,7 +73,7 @@ def _has_skill(record: Record, round: int) -> bool:
     shares = sizes / sizes.sum()
     gain = -float(shares @ np.log(shares)) - record.value("loss", round)
     # The logarithm of a likelihood ratio has a variance of about twice its mean.
-    samples = sizes.sum() / design_effect(record.start)
+    samples = sizes.sum() / record.start.samples_per_id
     return gain > 0 and gain > quantile(math.inf) * math.sqrt(2 * gain / samples)
 
 

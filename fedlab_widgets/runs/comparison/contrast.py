@@ -28,7 +28,6 @@ from ..report.run_metrics import (
     column_of,
     describe,
 )
-from ..report.wider_intervals import design_effect
 from .beyond_final_values import ROUNDS_TO_TARGET, convergence, findings
 from .changes import aimed_metrics
 from .changes_as_code import changed_settings
@@ -234,8 +233,6 @@ def _error_of_mean(pairs: Sequence[Pair], metric: Metric) -> float:
 
 def _count_notes(before: Record, after: Record) -> Iterator[str]:
     experiments = [record.experiment for record in (before, after) if record.experiment]
-    if max(design_effect(before.start), design_effect(after.start)) > 1:
-        yield translate("The interval counts the samples of one ID as one.")
     if any(e.task.has_noisy_counts for e in experiments):
         yield translate("Noisy counts weigh each ID equally, and a change without an interval may be all noise.")
     if any(record.guarantee and not record.guarantee.seeded for record in (before, after)):

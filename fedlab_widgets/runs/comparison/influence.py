@@ -96,15 +96,16 @@ def client_influences(record: Record) -> dict[int, Influence]:
 
 
 def _samples(record: Record, on: str) -> Columns:
-    """A set's results, with a `key` that a sample has in every run with the same set."""
+    """A set's results, with a `key` that a person has in every run with the same set. Its terms are summed."""
     columns = record.samples.get(on, {})
     if "group" not in columns:
         return {}
     positions = np.arange(len(columns["group"]))
-    if "client" not in columns:
-        return columns | {"key": -1 - positions}
-    _, first, places = np.unique(columns["client"], return_index=True, return_inverse=True)
-    return columns | {"key": columns["client"].astype(np.int64) * MAX_SAMPLES + positions - first[places]}
+    keys = -1 - positions
+    if "client" in columns:
+        _, first, places = np.unique(columns["client"], return_index=True, return_inverse=True)
+        keys = columns["client"].astype(np.int64) * MAX_SAMPLES + positions - first[places]
+    return columns | {"key": keys.take(columns["person"], mode="clip") if record.knows_persons else keys}
 
 
 def _selected(columns: Columns, mask: np.ndarray) -> Columns:
@@ -241,7 +242,8 @@ def _ratio(keys: np.ndarray, numerators: np.ndarray, denominators: np.ndarray | 
     denominators = np.ones(len(keys)) if denominators is None else denominators
     total = float(denominators.sum())
     value = float(numerators.sum(dtype=float)) / total
-    return Influence(value, keys, (numerators - value * denominators) / total, total, is_fraction=True)
+    persons = total * len(np.unique(keys)) / len(keys)
+    return Influence(value, keys, (numerators - value * denominators) / total, persons, is_fraction=True)
 
 
 def _combined(each: Sequence[Influence], weights: Sequence[float]) -> Influence:

@@ -14,7 +14,6 @@ from ...disparity.gap_metrics import OVERALL, stem
 from ...disparity.gap_sources import GapSource
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ..report.run_metrics import HELD_OUT_BALANCED, TEST_BALANCED, TOTALS, Metric, describe
-from ..report.wider_intervals import design_effect
 from ..store.lineage import branchings
 from .honest_clients import on_honest_clients
 from .influence import Influence, client_influences, influence, paired_error
@@ -130,8 +129,8 @@ class Pair:
 
     @property
     def widening(self) -> float:
-        """The factor on an error from single samples, if an ID has several."""
-        return math.sqrt(max(design_effect(record.start) for record in (self.before, self.after)))
+        """The factor on an error from single samples, if an ID has several and a run has not recorded which."""
+        return math.sqrt(max(1 if run.knows_persons else run.start.samples_per_id for run in (self.before, self.after)))
 
     def is_scored_alike_by_all_seeds(self, name: str) -> bool:
         """Whether a metric is measured on samples that no seed changes: the test set, or the user's validation set."""

@@ -106,6 +106,11 @@ class Record:
         """These results, of the "test" and the "validation" samples."""
         return {on: unpack_columns(self._packed_samples.get(on)) for on in ("test", "validation")}
 
+    @property
+    def knows_persons(self) -> bool:
+        """Whether these results tell which samples belong to one person."""
+        return all("person" in columns for columns in self.samples.values() if columns)
+
     @cached_property
     def headlines(self) -> list[Headline]:
         """The metric that leads the run's report, and then that of its method alone."""

@@ -1,7 +1,8 @@
 """The standard error of one run's metric: how much it would move on other held-out samples.
 
 A run keeps counts, and no result of a single sample. So the errors of accuracies and gaps are binomial, and those of
-other metrics are approximations from their value and the number of samples.
+other metrics are approximations from their value and the number of samples. Counts cannot tell persons
+apart, so each ID counts as one sample.
 """
 
 from __future__ import annotations
@@ -19,7 +20,6 @@ from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ..report.predictions import group_counts, group_sizes
 from ..report.primary_metric import client_values, group_values
 from ..report.run_metrics import BALANCED, IN_BITS, Metric
-from ..report.wider_intervals import design_effect
 from .record import Record
 from .rule import binomial_error, quantile
 
@@ -32,7 +32,7 @@ def sampling_error(record: Record, metric: Metric, round: int) -> float:
     """The standard error of a metric after a round; NaN if the record does not determine it."""
     of_samples = _without_noise(record, metric, round)
     if metric.name not in ACROSS_CLIENTS:  # `client_scores` allows for it already
-        of_samples *= math.sqrt(design_effect(record.start))
+        of_samples *= math.sqrt(record.start.samples_per_id)
     return math.hypot(of_samples, _noise_error(record, metric.name, round))
 
 
@@ -83,7 +83,7 @@ def client_scores(record: Record, round: int) -> dict[int, tuple[float, float]]:
     """By ID, the primary metric and its standard error, for each evaluation client that has a value."""
     event = record.evaluations.get(round)
     values = client_values(event) if event else None
-    name, effect = record.metric.name, design_effect(record.start)
+    name, effect = record.metric.name, record.start.samples_per_id
     return {
         client["client"]: (value, _score_error(record, name, value, client["held_out"] / effect, client["labels"]))
         for client, value in zip(record.start.clients, values or (), strict=False)
@@ -93,7 +93,7 @@ def client_scores(record: Record, round: int) -> dict[int, tuple[float, float]]:
 
 def error_on_test_set(record: Record, value: float) -> float:
     """The standard error of any model's primary metric on the run's test set, from its value."""
-    samples = record.start.test_rows / design_effect(record.start)
+    samples = record.start.test_rows / record.start.samples_per_id
     return _score_error(record, record.metric.name, value, samples, _class_sizes(record))
 
 

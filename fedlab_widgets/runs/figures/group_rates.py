@@ -7,12 +7,12 @@ from numbers import Integral
 from typing import Any
 
 from ...core.errors import BadInput
-from ...core.events import Evaluated, Event, Started
+from ...core.events import Evaluated, Event, Started, Stopped
 from ...disparity.predictions import ATOMS
 from ...disparity.rates_chart import Panel, Rates, rates_chart
 from ...drawing.chart import Chart
 from ...experiments.experiment import Experiment
-from ..report.predictions import group_counts, of_events
+from ..report.predictions import group_counts, null_ranges_hold, of_events
 from ..store.stored_run import StoredRun
 
 
@@ -27,10 +27,11 @@ def panel_of(e: Experiment, events: Sequence[Event], round: int | None = None, c
     if round is not None and not counted:
         raise BadInput(f"round = {round} precedes the run's first prediction counts; choose a later round")
     starts = [event for event in events if isinstance(event, Started)]
-    found = of_events(e, [*starts, *counted[-1:]]).under(criterion)
+    ends = [event for event in events if isinstance(event, Stopped)]
+    found = of_events(e, [*starts, *counted[-1:], *ends]).under(criterion)
     last = counted[-1]
     bits = {atom: value for atom in ATOMS if (value := last.metrics.get(atom)) is not None}
-    if not found.caveat:
+    if null_ranges_hold(e, starts[0]):
         bits |= _nearest_null_ranges(evaluations, last.round)
     return Panel(
         found,

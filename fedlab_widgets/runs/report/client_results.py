@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection
+from dataclasses import replace
 from functools import cached_property
 from typing import NamedTuple
 
@@ -82,7 +83,7 @@ class ClientResults:
                 continue
             samples, margin = int(counts[i].sum()) if counts is not None else held_out.get(client, 0), None
             if self._metric.is_class_accuracy and samples:
-                low, high = wilson(Rate("", samples, round(value * samples)))
+                low, high = wilson(Rate("", samples, round(value * samples), 1 / self._start.samples_per_id))
                 margin = round(max(value - low, high - value), 3)
             few = samples < ENOUGH if margin is None else samples < FEW_SAMPLES or margin >= WIDE
             found.append(ClientResult(client, samples, float(f"{value:.5g}"), margin, few, *self._gap(counts, i)))
@@ -96,6 +97,7 @@ class ClientResults:
         if counts is None or len(self._start.groups) != 2 or self._favourable is None:
             return None, None
         first, second = group_rates(counts[index], self._start.groups, self._favourable)
+        first, second = (replace(rate, effective_share=1 / self._start.samples_per_id) for rate in (first, second))
         if (found := gap(second, first)) is None:
             return None, None
         margin = max(found.points - found.low, found.high - found.points) / 100

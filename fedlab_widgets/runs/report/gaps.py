@@ -7,12 +7,13 @@ from collections.abc import Sequence
 import numpy as np
 
 from ...disparity.group_gaps import LEVEL, Gap, lower_tail, simultaneous_gap, subset_gaps
+from ...disparity.persons import PersonTable
 
 
 def signed_gaps(table: np.ndarray, groups: Sequence[str], favourable: int | None,
-                criterion: str = "parity") -> tuple[str, list[Gap]]:
+                criterion: str = "parity", persons: PersonTable | None = None) -> tuple[str, list[Gap]]:
     """All `subset_gaps`, largest first, and the subset of that one. Of two groups, each is second minus first."""
-    found = subset_gaps(table, groups, favourable, criterion)
+    found = subset_gaps(table, groups, favourable, criterion, persons)
     gaps = sorted((gap for each in found.values() for gap in each), key=lambda gap: -gap.points)
     among = next((among for among, each in found.items() if gaps[0] in each), "")
     return among, [simultaneous_gap(gap.second, gap.first, gap.comparisons)
@@ -20,9 +21,9 @@ def signed_gaps(table: np.ndarray, groups: Sequence[str], favourable: int | None
 
 
 def gap_columns(table: np.ndarray, groups: Sequence[str], favourable: int | None,
-                criterion: str = "parity") -> dict[str, float]:
+                criterion: str = "parity", persons: PersonTable | None = None) -> dict[str, float]:
     """The first of any `signed_gaps` as a fraction, and an interval that holds whichever pair truly has it."""
-    if not (gaps := signed_gaps(table, groups, favourable, criterion)[1]):
+    if not (gaps := signed_gaps(table, groups, favourable, criterion, persons)[1]):
         return {}
     gaps = gaps if len(groups) > 2 else gaps[:1]
     low, high = max(gap.low for gap in gaps), max(gap.high for gap in gaps)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from ...core.errors import BadInput
 from ...core.events import Started
 from ...disparity import reading
+from ...disparity.pid import MOST_GROUPS
 from ...drawing.svg import svg
 from ...drawing.view_html import page
 from ...experiments.methods.identity import label_of_parts
@@ -23,7 +24,6 @@ from .run_metrics import guarantee
 from .shortfalls import absences, departures, partial_mitigations
 from .summaries import convergence_summary, disparity_summary, gap_samples
 from .upload_share import against_full_tuning
-from .wider_intervals import count_caveat
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -121,9 +121,10 @@ def html(run: StoredRun, notes: Sequence[str]) -> str:
 
 def _disparity(run: StoredRun) -> str:
     start = next(event for event in run.events if isinstance(event, Started))
-    if caveat := count_caveat(run.experiment, start):   # which a fairness report's intervals leave out
+    noise = ", from counts with privacy noise" if run.experiment.task.has_noisy_counts else ""
+    if noise or len(start.groups) > MOST_GROUPS:   # a fairness report allows for neither
         gap = disparity_summary(run.experiment, run.events)
-        return f"{gap.label}: {gap.value} ({gap.note}), from counts with {caveat}." if gap.note else ""
+        return f"{gap.label}: {gap.value} ({gap.note}){noise}." if gap.note else ""
     with suppress(BadInput):   # no groups, or nobody is favoured
         sentence = reading.headline(reading.read(of_run(run), draws=0))
         last = last_of_groups(run.events)

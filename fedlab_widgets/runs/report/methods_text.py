@@ -20,9 +20,9 @@ from ...core.spec.bibliography import cited
 from ...core.spec.part import Spec, parts_in
 from ...core.text import listed, span
 from ...core.user_code.user_objects import is_custom_class
-from ...disparity.group_gaps import wilson
-from ...disparity.predictions import ATOMS, Predictions
-from ...disparity.reading import Rate, other_pairs, read, signed
+from ...disparity.group_gaps import Rate, criterion_gaps, group_rates, wilson
+from ...disparity.predictions import ATOMS
+from ...disparity.reading import other_pairs, signed
 from ...engine.forecast import size
 from ...engine.privacy.privacy_record import PrivacyRecord
 from ...parts.fairness.releases import fairness_phrase
@@ -36,10 +36,18 @@ from ..store.lineage import changes_between
 from ..store.placement import moved
 from .compound import Compound, aggregation_sentence, training_facts
 from .headline import by_group, early_stop
-from .predictions import favourable_of, gap_population, group_counts, last_of_groups, private_of
+from .predictions import (
+    favourable_of,
+    gap_population,
+    group_counts,
+    last_of_groups,
+    null_ranges_hold,
+    persons_of,
+    private_of,
+)
 from .primary_metric import PrimaryMetric
 from .shortfalls import absences, departures, partial_mitigations
-from .wider_intervals import count_caveat, counts_persons, widened
+from .wider_intervals import counts_persons, widened
 
 ENDED = {"stopped": "was stopped", "interrupted": "was interrupted", "failed": "failed", "incomplete": "is incomplete"}
 
@@ -114,7 +122,7 @@ def _setup(run, start):
         panel = "" if everyone else f" of a fixed evaluation subset of {len(start.clients):,}"
         yield f"Each client{panel} had {_held(start)}."
     if "samples_per_id" in start.settings:
-        yield "The samples of one ID were held out together."
+        yield "The samples of one ID were held out together, and intervals and null ranges treat them as dependent."
     if persons := start.settings.get("persons"):
         yield f"The clients trained on {sum(persons):,} persons in all, and on at least {min(persons):,} each."
     for whom, why in {"groups": "For group fairness,", "clients": "For fairness among clients,"}.items():
@@ -239,8 +247,8 @@ def _results(runs, start):
         yield (f"{when}, {metric.label} was {_over(ends, metric.name, metric)} "
                f"({metric.direction}){baseline}.")
     elif _known(last, "accuracy") and metric.is_class_accuracy:
-        is_inexact = count_caveat(run.experiment, start)
-        level = "" if own or len(ends) > 1 or is_inexact else _level(last.accuracy, start.test_rows)
+        is_inexact = run.experiment.task.has_noisy_counts
+        level = "" if own or len(ends) > 1 or is_inexact else _level(last.accuracy, start)
         yield (f"{when}, accuracy was {_over(ends, 'accuracy', metric)}{level}; the "
                f"majority-class baseline is {100 * run.majority:.1f}%.")
     elif metric.name in run._reported_row and _known(last, "loss"):
@@ -268,40 +276,41 @@ def _results(runs, start):
         yield "There was no communication."
 
 
-def _level(accuracy, n) -> str:
-    low, high = wilson(Rate("", n, round(accuracy * n)))
+def _level(accuracy, start) -> str:
+    low, high = wilson(Rate("", start.test_rows, round(accuracy * start.test_rows), 1 / start.samples_per_id))
     return (f" (95% Wilson interval {100 * low:.1f}% to {100 * high:.1f}%, which covers test-set sampling but not the "
             "randomness of training)")
 
 
 def _disparity(run, start, last, private):
-    event, caveat = last_of_groups(run.events), count_caveat(run.experiment, start)
+    event = last_of_groups(run.events)
     if _known(last, "parity_gap") and event and (counts := group_counts(event)) is not None:
         favourable = favourable_of(run.experiment.task, start.groups)
-        told = read(Predictions(counts[None], start.groups, start.labels, favourable), draws=0)
+        _, pairs = criterion_gaps(counts[None], start.groups, favourable, persons=persons_of(run.events, counts[None]))
         with speaking("en"):
             samples = gap_population(run.experiment, event)
-        a, b = told.gap.first, told.gap.second
-        method = told.gap.method + (" and a Bonferroni correction" if told.gap.comparisons > 1 else "")
-        gap = widened(told.gap, start, event)
-        method += f", widened for {caveat}" if caveat else ""
+        gap = widened(pairs[0], event)
+        a, b = gap.first, gap.second
+        method = gap.method + (" and a Bonferroni correction" if gap.comparisons > 1 else "")
         if run.experiment.task.has_noisy_counts:   # the rates have no margin, and may be all noise
             yield (f"On {samples}, the demographic parity difference ({a.group} minus {b.group}) was between "
-                   f"{signed(gap.low)} and {signed(gap.high)} percentage points (95% CI, {method}).")
+                   f"{signed(gap.low)} and {signed(gap.high)} percentage points (95% CI, {method}, widened for privacy "
+                   "noise).")
             return
-        in_labels = f"; the difference in the true labels is {told.data_gap.points:.1f}"
-        yield (f"On {samples}, “{told.favourable}” was predicted for {100 * a.rate:.1f}% of {a.group} (n "
+        actual = {each.group: 100 * each.rate for each in group_rates(counts.swapaxes(1, 2), start.groups, favourable)}
+        in_labels = f"; the difference in the true labels is {actual[a.group] - actual[b.group]:.1f}"
+        yield (f"On {samples}, “{start.labels[favourable]}” was predicted for {100 * a.rate:.1f}% of {a.group} (n "
                f"= {a.n:,}) and {100 * b.rate:.1f}% of {b.group} (n = {b.n:,}): a demographic parity difference "
-               f"of {told.gap.points:.1f} percentage points (95% CI {signed(gap.low)} to {signed(gap.high)}, "
+               f"of {gap.points:.1f} percentage points (95% CI {signed(gap.low)} to {signed(gap.high)}, "
                f"{method}){in_labels}.")
-        yield from () if caveat else other_pairs(told)
+        yield from other_pairs(pairs)
     if _known(last, "unique") and not run.experiment.task.has_noisy_counts:
         parts = listed(f"{last[a]:.4f} {a}" for a in ATOMS)
         yield ("Disparity, measured as the mutual information between prediction and group (Hamman and Dutta, 2024), "
                f"was {last.global_disparity:.4f} bits globally and {last.local_disparity:.4f} bits locally: "
                f"{parts}; these are plug-in estimates, which are biased upwards in small "
                f"samples{' and by noise' * _known(last, 'tables_epsilon')}.")
-    if not caveat and all(_known(last, f"{a}_hi") for a in ATOMS):
+    if null_ranges_hold(run.experiment, start) and all(_known(last, f"{a}_hi") for a in ATOMS):
         chance = listed(format(last[f"{a}_hi"], ".4f") + f" {a}" for a in ATOMS)
         start = "Including noise, the" if _known(last, "tables_epsilon") else "The"
         yield (f"{start} upper ends of the 95% null ranges were {chance}, from permuting the groups or, for redundant "

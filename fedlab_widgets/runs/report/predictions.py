@@ -8,9 +8,11 @@ from collections.abc import Iterator, Sequence
 import numpy as np
 
 from ...core.errors import BadInput
-from ...core.events import Evaluated, Event, Started
+from ...core.events import Evaluated, Event, Started, Stopped
 from ...core.language import translate
+from ...core.sample_results import unpack_columns
 from ...disparity.gap_sources import DESCRIPTIONS, GapSource
+from ...disparity.persons import PersonTable
 from ...disparity.predictions import ATOMS, Predictions
 from ...disparity.private_tables import Private, reading_of
 from ...engine.build_world import rows_of
@@ -20,7 +22,7 @@ from ...parts.evaluate.decomposition import Decomposition
 from ...parts.task.base import Task
 from ...parts.task.benchmarks.shipped import Adult
 from ..store.stored_run import StoredRun
-from .wider_intervals import count_caveat, counts_persons
+from .wider_intervals import counts_persons
 
 
 def of_run(run: StoredRun) -> Predictions:
@@ -48,9 +50,23 @@ def of_events(experiment: Experiment, events: Sequence[Event], name: str = "the 
                        "give from_arrays a group (from_file: sensitive) and two labels")
     names = {c["client"]: c.get("name") or c["client"] for c in start.clients}   # as the data call them, where they do
     clients = [names.get(i, i) for i in last.clients or ()]
-    return Predictions(client_counts(last), start.groups, start.labels, favourable, clients,
-                       held_out=True, private=_private(experiment, last), band=_band(events, last.round),
-                       caveat=count_caveat(experiment, start))
+    counts, band = client_counts(last), _band(events, last.round) if null_ranges_hold(experiment, start) else None
+    return Predictions(counts, start.groups, start.labels, favourable, clients,
+                       held_out=True, private=_private(experiment, last), band=band, persons=persons_of(events, counts),
+                       caveat="privacy noise" if experiment.task.has_noisy_counts else "")
+
+
+def persons_of(events: Sequence[Event], counts: np.ndarray) -> PersonTable | None:
+    """The persons behind counts [client, group, label, prediction] of a run, if some have several samples."""
+    start = next(event for event in events if isinstance(event, Started))
+    ends = (event.samples for event in reversed(events) if isinstance(event, Stopped))
+    recorded = (unpack_columns(end.get(on)) for end in ends if isinstance(end, dict) for on in ("validation", "test"))
+    return PersonTable.of(counts, start.samples_per_id, recorded)
+
+
+def null_ranges_hold(e: Experiment, start: Started) -> bool:
+    """Whether a run's recorded null ranges are valid. Earlier versions permuted samples, whatever the counts were."""
+    return not e.task.has_noisy_counts and (start.samples_per_id == 1 or "permutes_ids" in start.settings)
 
 
 def favourable_of(task: Task, groups: Sequence[str]) -> int | None:

@@ -15,6 +15,7 @@ from ...core.events import Evaluated, Event, Failed, RoundEnded, Started, Stoppe
 from ...core.language import numerals, translate
 from ...disparity.criteria import CRITERIA, RATES
 from ...disparity.group_gaps import FEW, Gap, Rate, too_small, wilson
+from ...disparity.persons import CLIENT
 from ...disparity.reading import signed
 from ...engine.metrics.early_stopping import Monitor, selects_model
 from ...experiments.experiment import Experiment
@@ -22,10 +23,18 @@ from ..comparison.constant import likeness_to_constant
 from ..comparison.record import Record
 from .gaps import lagging_client, signed_gaps
 from .headline_metric import ON_TEST_SET, formatted, headline_of, last_evaluation
-from .predictions import favourable_of, gap_population, group_counts, group_sizes, honest_counts
+from .predictions import (
+    client_counts,
+    favourable_of,
+    gap_population,
+    group_counts,
+    group_sizes,
+    honest_counts,
+    persons_of,
+)
 from .primary_metric import PrimaryMetric, group_values, honest_values
 from .run_metrics import claimed_headline
-from .wider_intervals import counts_persons, design_effect, widened
+from .wider_intervals import counts_persons, widened
 
 FEW_SAMPLES = 50   # below this, an accuracy is always given with its interval
 
@@ -87,7 +96,7 @@ def _convergence(experiment: Experiment, events: Sequence[Event], claim: str) ->
             caveat = _like_constant(experiment, start, last)   # such a model gives a trigger its one label too
     elif metric.is_class_accuracy:
         note = translate("majority class {value}", value=formatted(headline, start.majority))
-        caveat = _joined(_like_constant(experiment, start, last), _few_samples(value, _tested(start, last)))
+        caveat = _joined(_like_constant(experiment, start, last), _few_samples(value, _tested(start, last), start))
     elif metric.kind == "language":
         note = translate("before training {value}", value=formatted(headline, metric.baseline))
         caveat = "" if metric.sign * (value - metric.baseline) > 0 else translate(
@@ -134,10 +143,10 @@ def _like_constant(experiment: Experiment, start: Started, last: Evaluated) -> s
     return translate("The model {finding}.", finding=finding) if finding else ""
 
 
-def _few_samples(accuracy: float, n: int) -> str:
+def _few_samples(accuracy: float, n: int, start: Started) -> str:
     if n >= FEW_SAMPLES:
         return ""
-    low, high = wilson(Rate("", n, round(accuracy * n)))
+    low, high = wilson(Rate("", n, round(accuracy * n), 1 / start.samples_per_id))
     return translate("The 95% confidence interval is {low:.0f}% to {high:.0f}%.", low=100 * low, high=100 * high)
 
 
@@ -160,7 +169,7 @@ def disparity_summary(experiment: Experiment, events: Sequence[Event], criterion
     table = group_counts(last)
     if len(start.groups) > 1 and table is not None:
         favourable = favourable_of(experiment.task, start.groups)
-        subset, gaps = signed_gaps(table[None], start.groups, favourable, criterion)
+        subset, gaps = signed_gaps(table[None], start.groups, favourable, criterion, persons_of(events, table[None]))
         if gaps:
             return _group_gap(experiment, gaps, start, last, favourable, criterion, subset)
     if start.clients and all(client.get("held_out") == 0 for client in start.clients) and not last.by_group:
@@ -176,7 +185,7 @@ def disparity_summary(experiment: Experiment, events: Sequence[Event], criterion
         return summary._replace(text=_joined(summary.text, _unjudged(small), gap_samples(experiment, last)))
     if experiment.partition.splits_columns:
         return Summary(text=translate("All clients hold the same samples, so they cannot be compared."))
-    return _clients(start, last, metric)
+    return _clients(events, start, last, metric)
 
 
 def gap_samples(experiment: Experiment, last: Evaluated) -> str:
@@ -192,7 +201,7 @@ def _unjudged(groups: Sequence[str]) -> str:
 
 def _group_gap(experiment: Experiment, gaps: Sequence[Gap], start: Started, last: Evaluated, favourable: int | None,
                criterion: str, subset: str) -> Summary:
-    gap = widened(gaps[0], start, last, criterion)
+    gap = widened(gaps[0], last, criterion)
     present = {rate.group: rate for each in gaps for rate in (each.first, each.second)}
     small = too_small(gaps) + [group for group in start.groups if group not in present]
     points, low, high = (numerals(signed(value)) for value in (gap.points, gap.low, gap.high))
@@ -206,22 +215,20 @@ def _group_gap(experiment: Experiment, gaps: Sequence[Gap], start: Started, last
                          rate=translate(RATES[subset].capitalize()))
     pair = translate("This is the largest gap of {n:,} groups; the interval allows for all pairs.",
                      n=len(present)) if len(present) > 2 else ""
-    clearest = widened(max(gaps, key=lambda each: each.least), start, last, criterion)   # a tiny group must not hide it
+    clearest = widened(max(gaps, key=lambda each: each.least), last, criterion)   # a tiny group must not hide it
     other = "" if gap.clear or not clearest.clear else translate(
         "Another gap is significant: {first} − {second}, {points} points.", first=clearest.first.group,
         second=clearest.second.group, points=numerals(signed(clearest.points)))
     chance = "" if gap.clear else translate("With {n:,} samples, this could be chance.", n=gap.first.n + gap.second.n)
     if counts_persons(experiment):
         chance = "" if gap.clear else translate("This could be chance or noise.")
-    elif design_effect(start) > 1:
-        chance = translate("The interval counts the samples of one ID as one.")
     return Summary(translate("Accuracy gap") if favourable is None else translate(CRITERIA[criterion].gap),
                    translate("{points} points", points=points),
                    translate("{first} − {second}, 95% CI {low} to {high}", low=low, high=high, **rates),
                    _joined(what, gap_samples(experiment, last), pair, chance, other, _unjudged(small)))
 
 
-def _clients(start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:
+def _clients(events: Sequence[Event], start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:
     about = {client["client"]: client for client in start.clients}
     names = [translate("client {number}", number=str(about.get(i, {}).get("name") or i).removeprefix("Client "))
              for i in last.clients or about]
@@ -235,12 +242,12 @@ def _clients(start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:
         return Summary(label, _shown(metric, next(iter(values.values()), math.nan)),
                        text=translate("Fewer than two clients have validation samples to compare."))
     summary = _spread(label, values, metric)
-    is_inexact = metric.name + NOISE_MARGIN in last.metrics or design_effect(start) > 1
-    if last.counts is None or not metric.is_class_accuracy or is_inexact:
+    if last.counts is None or not metric.is_class_accuracy or metric.name + NOISE_MARGIN in last.metrics:
         return summary
     table = honest_counts(last)
     samples, correct = table.sum((1, 2, 3)), np.einsum("kgll->k", table)
-    if (found := lagging_client(samples, correct)) is None:
+    shares = persons.effective_shares(None, [CLIENT]) if (persons := persons_of(events, client_counts(last))) else 1
+    if (found := lagging_client(np.rint(shares * samples), np.rint(shares * correct))) is None:
         return summary._replace(text=translate("No client is significantly behind the others (5% level, adjusted for "
                                                "{n:,} clients).", n=len(values)))
     i, p = found

@@ -13,7 +13,6 @@ from ...experiments.methods.recipes import has_centralised_decay
 from ...runs.comparison.record import Record
 from ...runs.comparison.rule import Verdict
 from ...runs.report.summaries import FEW_SAMPLES
-from ...runs.report.wider_intervals import design_effect
 from ...runs.run import Run
 from .client_baselines import ClientBaselines, Training, client_count
 from .common_test_set import scores_on_test_set
@@ -136,7 +135,7 @@ def _answer(result: JoinResult, record: Record) -> str:
         return translate("Worse than alone, by {size}.", size=size)
     if effect.verdict == "equal":
         return translate("It does equally well alone.")
-    if result.samples / design_effect(record.start) < FEW_SAMPLES:
+    if result.samples / record.start.samples_per_id < FEW_SAMPLES:
         return translate("Too few samples to tell.")
     if not effect.exceeds_tolerance:
         return translate("Unclear: on these samples, it does about as well alone.")
@@ -157,8 +156,6 @@ def _conditions(e: Experiment, outcomes: Outcomes, client: int) -> Iterator[str]
     yield translate("{metric} with 95% CI; round {round}, one seed.", metric=title, round=record.reported_round)
     if not record.metric.higher_is_better:
         yield translate("Lower is better.")
-    if design_effect(record.start) > 1:
-        yield translate("The interval counts the samples of one ID as one.")
     if record.has_rare_outcome:
         yield translate("Accuracy says little about a rare outcome.")
     if e.own_models:

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 import numpy as np
 
 from ...core.errors import BadInput
-from ...core.events import Evaluated
+from ...core.events import Evaluated, Stopped
 from ...core.language import language, speaking, translate
 from ...core.threads import aside, ending
 from ...disparity.criteria import CRITERIA
@@ -80,7 +80,7 @@ class FairnessFeed:
                     return
                 if event.round not in run.judged.get(criterion, ()):
                     run.add_judged(criterion, event.round, _values(first.under(criterion), event))
-            if run is not now and run.place == now.against and not first.caveat:   # its bar of bits is drawn too
+            if run is not now and run.place == now.against and first.has_null_ranges:   # its bar of bits is drawn too
                 last = max(event.round for event in run.events if isinstance(event, Evaluated) and event.counts)
                 if "unique_hi" not in run.judged[criterion][last]:
                     run.add_judged(criterion, last, _null_ranges(first.under(criterion)))
@@ -90,7 +90,7 @@ class FairnessFeed:
         if not ranged or (not ended and "unique_hi" in now.judged.get(criterion, {}).get(max(ranged), ())):
             return
         found = _predictions(now, max(ranged))
-        if found is None or found.caveat or (found.private and not found.band):
+        if found is None or not found.has_null_ranges or (found.private and not found.band):
             return
         found = found.under(criterion)
         row = _null_ranges(found)
@@ -129,6 +129,7 @@ def _has_counts(event: object) -> bool:
 def _predictions(run: PlottedRun, round: int | None = None) -> Predictions | None:
     """The counts of a round, by default the last; None if there are no groups to compare."""
     events = [event for event in run.events if not isinstance(event, Evaluated) or round in (None, event.round)]
+    events += [event for event in run.log if isinstance(event, Stopped)]   # it tells the persons apart
     try:
         found = of_events(run.made, events) if any(map(_has_counts, events)) else None
         return found if found and found.decomposition else None
@@ -140,5 +141,6 @@ def _values(like: Predictions, event: Evaluated) -> dict[str, float]:
     """A row of the board for another evaluation of the same samples."""
     counts = np.array(event.counts).reshape(event.shape or -1)
     parts = like.with_counts(counts).decomposition
-    ends = gap_columns(np.array([group_counts(event)]), like.groups, like.favourable, like.criterion)
+    pooled = like.with_counts(np.array([group_counts(event)]))
+    ends = gap_columns(pooled.counts, like.groups, like.favourable, like.criterion, pooled.persons)
     return {name: getattr(parts, name) for name in BITS} | ends

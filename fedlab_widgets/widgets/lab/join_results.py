@@ -11,7 +11,6 @@ from ...runs.comparison.record import Record
 from ...runs.comparison.rule import Effect, of_single_runs, quantile, with_sign_test
 from ...runs.comparison.sampling_error import client_scores, error_on_test_set, is_fraction
 from ...runs.report.run_metrics import describe
-from ...runs.report.wider_intervals import design_effect
 
 
 class Outcome(NamedTuple):
@@ -105,8 +104,8 @@ def _score(record: Record, value: float, error: float, samples: int) -> Score:
     metric = record.metric
     margin = quantile(math.inf) * error
     low, high = value - margin, value + margin
-    if metric.is_class_accuracy and design_effect(record.start) == 1:  # the interval that the stage shows
-        low, high = wilson(Rate("", samples, round(value * samples)))
+    if metric.is_class_accuracy:  # the interval that the stage shows
+        low, high = wilson(Rate("", samples, round(value * samples), 1 / record.start.samples_per_id))
     elif value >= 0 and is_fraction(record, metric.name, value):
         low, high = max(low, 0), min(high, 1)
     elif value >= 0 and not metric.higher_is_better:

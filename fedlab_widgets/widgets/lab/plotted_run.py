@@ -22,7 +22,7 @@ from ...parts.evaluate.decomposition import Decomposition
 from ...runs.report.client_results import ClientResults
 from ...runs.report.gaps import gap_columns
 from ...runs.report.headline_metric import headline_of
-from ...runs.report.predictions import favourable_of, group_counts
+from ...runs.report.predictions import favourable_of, group_counts, persons_of
 from ...runs.report.primary_metric import PrimaryMetric, client_values, group_values
 from ...runs.report.run_metrics import claimed_headline
 from ...runs.store.lineage import marker
@@ -201,7 +201,8 @@ class PlottedRun:
             name: value for name, curve in self.curves().items() if math.isfinite(value := curve.value(event.metrics))
         }
         if (counts := group_counts(event)) is not None:
-            row |= gap_columns(counts[None], groups, favourable_of(e.task, groups), "parity")
+            persons = persons_of(self.events, counts[None])
+            row |= gap_columns(counts[None], groups, favourable_of(e.task, groups), "parity", persons)
         elif metric.kind != "classification" and len(values := group_values([event])) > 1:
             row["apart"] = (
                 values[groups[1]] - values[groups[0]]
