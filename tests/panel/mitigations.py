@@ -33,7 +33,7 @@ MITIGATIONS = {
     "odds thresholds": fl.FairThresholds(gap="odds"),
     "reweighing": fl.Reweigh(),
     "FedFB": fl.FairBatch(),
-    "FedFB on rates": fl.FairBatch(signal="rate"),
+    "FedFB on losses": fl.FairBatch(signal="loss"),
     "prices": fl.ParityPrices(),
     "steering": fl.Steer(),
 }
