@@ -292,13 +292,16 @@ class FairFed(Algorithm):
 class FedFB(Algorithm):
     """Adapts the sample weights of each group and label in every round to approach demographic parity.
 
+    It follows the groups' losses, as in the paper. `fairness=fl.FairBatch()` follows their selection rates, which
+    narrows the gap more reliably.
+
     Source: Zeng et al. (2021).
     """
 
     recipe = "fedfb"
     brings = {"fairness": (FairBatch(),)}
     step: float = argument(FairBatch, "step")
-    signal: Literal["loss", "rate"] = argument(FairBatch, "signal")
+    signal: Literal["loss", "rate"] = argument(FairBatch, "signal", "loss")
 
 
 class FedPAQ(Algorithm):

@@ -1,4 +1,4 @@
-"""The parity penalty that is the same with and without privacy."""
+"""The parity penalty that also works under differential privacy."""
 
 from __future__ import annotations
 
@@ -18,11 +18,15 @@ from ..shared_scenarios import group_fairness
 from . import noisy_counts
 from .base import Fairness, message_kinds
 from .linear_penalty import PRICES, bounded, linear_penalty, moved_prices
+from .releases import release_for
 from .statistic import Statistic
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
     from ...experiments.experiment import Experiment
+
+BOUND = 10.0  # a small group needs a high price
+MEAN_BOUND = 1.0  # a client with a higher mean price spends its steps on shifting everyone's selection rate
 
 
 @part
@@ -34,7 +38,9 @@ class ParityPrices(Fairness):
     none exceeds `bound`. A sample's loss gains its group's prices times its softmax output. The prices stop changing
     once the gap is closed. If that would need a price above the bound, a part of the gap remains.
 
-    No sample's loss depends on its batch, so differential privacy changes only the noise on the counts.
+    The server shifts the prices that it sends to each client, so that their mean over that client's samples is at most
+    1. Under differential privacy or secure aggregation it sees only the total counts, and cannot do that. The default
+    bound is then 1 instead of 10. No sample's loss depends on its batch, so the prices suit DP-SGD.
 
     Raises BadInput for fields out of range and, before the run, without groups. Source: original; dual ascent on a
     Lagrangian with bounded multipliers.
@@ -48,7 +54,9 @@ class ParityPrices(Fairness):
         expect={"parity_gap": "lower", "accuracy": "lower"},
     )
 
-    bound: float = Field(1.0, ge=0, le=100, description="largest price in nats: higher trades more accuracy for parity")
+    bound: float | None = Field(
+        None, ge=0, le=100, description="largest price in nats; if empty, 10, or 1 with privacy or secure aggregation"
+    )
     step: float = Field(0.5, gt=0, le=10, description="learning rate of the prices")
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
@@ -75,8 +83,21 @@ class ParityPrices(Fairness):
         return PartState(shared={PRICES: torch.zeros(self.tells(world), dtype=torch.float64)})
 
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: PartState) -> ServerReply:
-        prices = bounded(moved_prices(world, answers, mine, self.step), self.bound)
-        return ServerReply(prices.to(answers).expand(len(answers), -1), memory=PartState(shared={PRICES: prices}))
+        sees_only_total = bool(world.privacy_unit or release_for(self, world))
+        prices = bounded(moved_prices(world, answers, mine, self.step), self._bound(sees_only_total))
+        told = (
+            prices[None] if sees_only_total else _with_bounded_means(prices.view(len(world.data.groups), -1), answers)
+        )
+        return ServerReply(told.to(answers).expand(len(answers), -1), memory=PartState(shared={PRICES: prices}))
+
+    def _bound(self, sees_only_total: bool) -> float:
+        default = MEAN_BOUND if sees_only_total else BOUND
+        return default if self.bound is None else self.bound
+
+    @property
+    def _limits_means(self) -> bool:
+        """Whether a client's mean price can reach its limit."""
+        return self._bound(False) > MEAN_BOUND
 
     def _replies_with_prices(self, world: World) -> bool:
         return True
@@ -85,7 +106,23 @@ class ParityPrices(Fairness):
         return linear_penalty(outputs, group, share, told)
 
     def phrase(self) -> str:
+        bound = f"{BOUND:g} ({MEAN_BOUND:g} under secure aggregation)" if self.bound is None else f"{self.bound:g}"
+        means = f"; where it saw a client's counts, it limited that client's mean price to {MEAN_BOUND:g}"
+        return self._phrase(bound) + (means if self._limits_means else "")
+
+    def private_phrase(self) -> str:
+        return self._phrase(f"{self._bound(True):g}")
+
+    def _phrase(self, bound: str) -> str:
         return (
-            f"each sample's loss included a price of at most {self.bound:g} on its prediction, which the server "
+            f"each sample's loss included a price of at most {bound} on its prediction, which the server "
             f"adapted for each group, with step size {self.step:.2g}, to close the demographic parity difference"
         )
+
+
+def _with_bounded_means(prices: Tensor, counts: Tensor) -> Tensor:
+    """Each client's prices [C, G K], from those of the groups [G, K] and its counts [C, G K]."""
+    sizes = counts.cpu().double().view(len(counts), *prices.shape).sum(2)
+    means = sizes @ prices / sizes.sum(1, keepdim=True).clamp(min=1)
+    excess = means - bounded(means, MEAN_BOUND)
+    return (prices - excess[:, None]).flatten(1)

@@ -16,7 +16,8 @@ from ...engine.privacy.privacy_record import PrivacyRecord
 from ...engine.samples.gap_samples import GAP_METRICS
 from ...experiments.experiment import Experiment
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS, CLIENT_GAINS
-from ...stored.revisions import counted_attackers
+from ...parts.fairness.releases import releases_of
+from ...stored.revisions import Change, counted_attackers
 from .stored_run import StoredRun
 
 NEW_RUN = "fl.open_run still reads it. To train it again, call fl.run(run.experiment)"
@@ -61,6 +62,8 @@ def _reasons(e: Experiment | None, start: Started, known: Sequence[Event]) -> It
         yield "its early stopping counted malicious clients, which client metrics now leave out"
     if e is not None and _stopped_without_small_groups(e, start):
         yield "its early stopping could leave out small groups, which gaps and the worst group now count"
+    if e is not None and not Change.BOUNDED_MEAN_PRICES.applies_to(revision_of(start.settings)) and _limits_prices(e):
+        yield "its parity prices have a bound above 1, and now limit each client's mean price"
     if e is None or not e.is_private:
         return
     from ...experiments.privacy_checks import budget_problems  # other runs need no accountant
@@ -79,6 +82,13 @@ def _stops_by_clients(e: Experiment) -> bool:
 def _stopped_without_small_groups(e: Experiment, start: Started) -> bool:
     is_earlier = not (start.reference_group or e.task.at_sites)
     return is_earlier and len(start.groups) > 2 and e.evaluate.monitored and e.evaluate.monitor in GAP_METRICS
+
+
+def _limits_prices(e: Experiment) -> bool:
+    from ...parts.fairness.parity_prices import ParityPrices  # a first run imports no mitigation
+
+    released = [release.part for release in releases_of(e)]
+    return any(isinstance(part, ParityPrices) and part._limits_means and part not in released for part in e.fairness)
 
 
 def _draws_secret_noise(e: Experiment) -> bool:

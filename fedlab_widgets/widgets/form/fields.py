@@ -455,7 +455,7 @@ def node_of(host, path: str, cls: type[BaseModel], name: str) -> Node:
         item = members(typing.get_args(some[0])[0])[0]
         if isinstance(item, type) and issubclass(item, Part):
             return PartList(host, where, called, word, item)
-    slides = name == strength_of(cls) or where.startswith(host.SLIDERS) and kinds == [float]
+    slides = kinds == [float] and (name == strength_of(cls) or where.startswith(host.SLIDERS))
     return Field(host, where, called, word, kind_of(field.annotation), scale_of(field.metadata) if slides else None,
                  accepts_auto=name in auto_fields(cls))
 
@@ -465,5 +465,5 @@ def strength_of(cls: type[BaseModel]) -> str:
 
     It keeps its own name: of some a lower number is the stronger remedy.
     """
-    numbers = [n for n, f in cls.model_fields.items() if members(f.annotation) == [float]]
+    numbers = [n for n, f in cls.model_fields.items() if members(f.annotation)[0] is float]
     return numbers[0] if numbers and getattr(cls, "fair_between", "") else ""

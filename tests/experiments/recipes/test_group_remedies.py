@@ -16,7 +16,7 @@ from fedlab_widgets.engine.plan import begin, prepare
 COMMON = {"local": fl.SGD(lr=0.1, steps=50, batch=128), "rounds": 60}
 SPLITS, SEEDS, ROUNDS = ("pid-iid", "pid-sex-skew", "pid-masked"), range(5), COMMON["rounds"]
 READ = ("accuracy", "mean_client", "parity_gap", "opportunity_gap", "unique", "redundant", "masked")
-TRAINED = {"none": (), "fedfb": (fl.FairBatch(),), "fedminmax": (fl.WorstGroup(),)}
+TRAINED = {"none": (), "fedfb": (fl.FairBatch(signal="loss"),), "fedminmax": (fl.WorstGroup(),)}
 AFTER = {"thresholds, global": fl.FairThresholds(), "thresholds, global, strength 0.5": fl.FairThresholds(strength=0.5),
          "thresholds, global, opportunity": fl.FairThresholds(gap="opportunity"),
          "thresholds, global, epsilon 1": fl.FairThresholds(epsilon=1.0),

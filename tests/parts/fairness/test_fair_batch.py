@@ -1,5 +1,6 @@
 """FedFB: what the server makes of sums of losses, by hand, and what then counts."""
 
+import json
 from dataclasses import replace
 
 import pytest
@@ -48,11 +49,19 @@ def test_a_row_counts_by_its_group_and_label():
 def test_answers_are_losses_of_the_rows_to_learn_from():
     world = plan().world
     w = torch.linspace(-1, 1, world.layout.total, dtype=torch.float64).expand(2, -1)
-    found = fl.FairBatch().answer(world, w, torch.tensor([1, 0]))[0].view(2, 2, 2)
+    found = fl.FairBatch(signal="loss").answer(world, w, torch.tensor([1, 0]))[0].view(2, 2, 2)
     a, n = int(world.shards.offsets[1]), int(world.shards.train[1])
     x, y, z = (t[a:a + n] for t in (world.shards.x, world.shards.y, world.shards.group))
     loss, cell = world.task.loss(world.forward(w[:1], x[None])[0], y), (z == 1) & (y == 0)
     assert found[1, 0].tolist() == pytest.approx([int(cell.sum()), float(loss[cell].sum())])
+
+
+def test_the_default_follows_rates_but_the_paper_and_stored_specs_follow_losses():
+    e = fl.Experiment(fairness=fl.FairBatch())
+    stored = json.loads(e.to_json()) | {"fairness": [{"part": "fair_batch", "step": 0.3}]}
+    assert fl.Experiment.from_json(e.to_json()).fairness[0].signal == "rate"
+    for paper in fl.Experiment.from_json(json.dumps(stored)), fl.recipe("fedfb"), fl.Experiment(method=fl.FedFB()):
+        assert paper.fairness[0].signal == fl.Experiment.from_json(paper.to_json()).fairness[0].signal == "loss"
 
 
 REFUSED = {

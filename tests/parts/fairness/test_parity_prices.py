@@ -1,4 +1,4 @@
-"""The featured penalty and FedFB are the same algorithms with and without privacy."""
+"""Parity prices and FedFB, with and without privacy."""
 
 from unittest.mock import patch
 
@@ -12,7 +12,10 @@ from fedlab_widgets.core.events import Warned
 from fedlab_widgets.parts.fairness import parity_prices
 from fedlab_widgets.parts.fairness.base import VARIANT
 from fedlab_widgets.parts.fairness.linear_penalty import bounded
+from fedlab_widgets.runs.preparation import ready
+from fedlab_widgets.runs.store.continuation import why_run_is_outdated
 
+from ...runs.test_older_versions import with_revision
 from ..privatise.test_class_weights import CLIP, PATHS, X, Y, clipped, factors_of, model_and_inputs, noisy_sum
 from ..privatise.test_private_optimisers import experiment, trained
 
@@ -21,7 +24,7 @@ PRICES = torch.tensor([[1.0, -1.0], [-0.3, 0.6]], dtype=torch.float64)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("part", [fl.ParityPrices(), fl.FairBatch(), fl.FairBatch(signal="rate")], ids=repr)
+@pytest.mark.parametrize("part", [fl.ParityPrices(bound=1), fl.FairBatch(), fl.FairBatch(signal="loss")], ids=repr)
 def test_dp_sgd_without_clipping_and_noise_changes_nothing(part):
     e = experiment(local=fl.SGD(lr=0.05, steps=2, batch=None), fairness=part)
     expected = trained(e, fl.OneByOne(plain=True))
@@ -67,6 +70,34 @@ def test_prices_keep_their_proportions_at_the_bound():
     assert bounded(4 * PRICES, 1).equal(PRICES) and bounded(PRICES, 2).equal(PRICES) and not bounded(PRICES, 0).any()
 
 
+@pytest.mark.parametrize(
+    "bound, codec, expected",
+    [
+        (None, fl.Uncompressed(), [[-0.25, 4.75], [-4, 1]]),  # the mean prices -1 and 4 are scaled to -0.25 and 1
+        (1, fl.Uncompressed(), [[-0.25, 1]] * 2),
+        (None, fl.SecureAggregation(), [[-0.25, 1]] * 2),
+        (2, fl.SecureAggregation(), [[-0.5, 2]] * 2),
+    ],
+)
+def test_a_small_group_gets_a_high_price_but_no_client_a_high_mean(bound, codec, expected):
+    """One client has 80 people of whom none is selected, and the other 20 of another group, who all are."""
+    part = fl.ParityPrices(bound=bound, step=0.8)
+    world = ready(experiment(fairness=part, encode=codec), None, "cpu")[0].world
+    counts = torch.tensor([[80.0, 0, 0, 0], [0, 0, 0, 20]])
+    told = part.reply(world, counts, torch.tensor([0.8, 0.2]), part.init(world)).told.view(2, 2, 2)
+    torch.testing.assert_close(told[..., 1], torch.tensor(expected))
+    torch.testing.assert_close(told[..., 0], -told[..., 1])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("bound, codec, differs", [(1, None, False), (2, None, True), (2, "secure_aggregation", False)])
+def test_a_stored_run_continues_unless_its_prices_now_differ(bound, codec, differs, tmp_path):
+    e = experiment(fairness=fl.ParityPrices(bound=bound), encode=codec or "uncompressed", rounds=1)
+    assert not why_run_is_outdated(fl.run(e, tmp_path / "run", progress=False))
+    with_revision(tmp_path / "run", 10)
+    assert bool(why_run_is_outdated(fl.open_run(tmp_path / "run"))) == differs
+
+
 @pytest.mark.slow
 def test_under_dp_sgd_the_batch_penalty_runs_as_prices_with_a_mark(tmp_path):
     e = experiment(local=fl.PrivateSGD(noise_multiplier=0, steps=2), rounds=12)
@@ -83,8 +114,8 @@ def test_under_dp_sgd_the_batch_penalty_runs_as_prices_with_a_mark(tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["kernel", "pos_weight", "convolution"])
 def test_with_class_weights_a_batch_gives_the_statistics_of_single_samples(name):
-    together = noisy_sum(PATHS[name], fairness=fl.FairBatch())
-    alone = noisy_sum(PATHS[name] | {"executor": fl.OneByOne(plain=True)}, fairness=fl.FairBatch())
+    together = noisy_sum(PATHS[name], fairness=fl.FairBatch(signal="loss"))
+    alone = noisy_sum(PATHS[name] | {"executor": fl.OneByOne(plain=True)}, fairness=fl.FairBatch(signal="loss"))
     torch.testing.assert_close(together, alone)
 
 

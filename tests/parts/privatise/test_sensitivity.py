@@ -403,7 +403,7 @@ def test_side_messages_of_the_other_mechanisms(mechanism):
 
 
 FOR_CLIENTS = ("reweigh", "fair_thresholds", "fair_batch", "parity_penalty", "parity_prices", "worst_group",
-               fl.FairBatch(signal="rate"), fl.FairThresholds(gap="odds"))
+               fl.FairBatch(signal="loss"), fl.FairThresholds(gap="odds"))
 FOR_SAMPLES = (*FOR_CLIENTS, "steer", "afl", "qffl", "term", "fair_weights", fl.Reweigh(scope="local"),
                fl.FairThresholds(scope="both"), ("reweigh", "parity_penalty", "fair_thresholds"))
 AT_EACH_STAGE = ("reweigh", "parity_prices", "fair_thresholds")   # statistics before, during and after the rounds
