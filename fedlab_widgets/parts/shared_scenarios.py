@@ -28,6 +28,7 @@ group_fairness = partial(Scenario, baseline_label="No mitigation", problem="fair
                          expect={"parity_gap": "lower", "accuracy": "similar"})
 client_fairness = partial(
     Scenario, baseline_label="No mitigation", baseline={"local.lr": 1.0}, expect={"worst_client": "higher"},
+    featured=False,   # the Fairness menu opens with what narrows a gap between groups
     shared={"partition": {"part": "fl.shards", "shards": 1}, "net": "fl.logistic", "local.steps": 1,
             "local.batch": 128, "local.lr": 0.3, "rounds": 40})
 

@@ -22,6 +22,13 @@ def test_every_featured_entry_has_its_plain_line(screen):
         assert {*values} - {*setup.lines[key]} <= {"", "your file"} or any(":" in value for value in values)
 
 
+def test_the_fairness_menu_opens_with_what_works_best(screen):
+    setup = screen().lab.setup
+    assert setup.featured["fairness"] == ["", "fair_thresholds", "parity_prices", "fair_batch", "steer", "reweigh"]
+    listed = {value for value, *_ in setup.menus["fairness"]}
+    assert {"parity_penalty", "afl"} <= listed and not {"fair_weights", "worst_group"} & listed
+
+
 @pytest.mark.parametrize(("message", "expected"), [
     ("fairness = AFL needs it, but encode = SecureAggregation hides it; set encode to 'Uncompressed', or fairness to "
      "'term'",

@@ -31,6 +31,8 @@ if TYPE_CHECKING:
     from ....experiments.recipes import Recipe
 
 QUICK = {quick.experiment.name: quick.title for quick in STARTS}
+# What narrows the median gap in `python -m tests.panel.parity`. The first two tie, and thresholds cost less accuracy.
+BY_STRENGTH = ("fair_thresholds", "parity_prices", "fair_batch", "parity_penalty", "steer", "reweigh")
 Supplied = Callable[[str], Mapping[str, Part]]  # the user's objects for a slot, by menu key
 
 
@@ -55,14 +57,7 @@ def _menu(key: str, supplied: Supplied) -> list[Entry]:
             hidden = (*PRIVATE_ELSEWHERE, USUAL.encode.name)
             return [none, *(entry for entry in _entries(supplied, key) if entry[0] not in hidden)]
         case "fairness":
-            between = {"groups": translate("Group fairness"), "clients": translate("Client fairness")}
-            mitigations = [
-                (name, field_texts.title(cls), group)
-                for whom, group in between.items()
-                for name, cls in offered().items()
-                if cls.fair_between == whom
-            ]
-            return [none, *mitigations]
+            return [none, *_mitigations()]
         case "privatise":
             group = translate("Sample-level privacy")
             dp_sgd = [(name, translate(label), group) for name, label in DP_SGD_LABELS.items()]
@@ -73,6 +68,15 @@ def _menu(key: str, supplied: Supplied) -> list[Entry]:
         case "attack":
             return [none, *_entries(supplied, key)]
     return [*_entries(supplied, key)]
+
+
+def _mitigations() -> Iterator[Entry]:
+    """Those for groups that are known to work, the user's own, and those for clients. The form offers all."""
+    known = offered()
+    others = [name for name, cls in known.items() if cls.fair_between == "clients" or not built_in_name(cls)]
+    listed = {name: known[name] for name in (*BY_STRENGTH, *others) if name in known}
+    for whom, group in ("groups", translate("Group fairness")), ("clients", translate("Client fairness")):
+        yield from ((name, field_texts.title(cls), group) for name, cls in listed.items() if cls.fair_between == whom)
 
 
 def _entries(supplied: Supplied, slot: str) -> Iterator[Entry]:
