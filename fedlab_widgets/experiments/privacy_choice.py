@@ -20,8 +20,9 @@ def are_few(clients: int | None) -> bool:
 
 
 def budget_of(mechanism: Part | dict[str, Any]) -> dict[str, Any]:
-    """A mechanism's target epsilon and delta. Its noise multiplier would give another mechanism another epsilon."""
-    return {name: value for name in ("epsilon", "delta") if (value := dict(mechanism).get(name)) is not None}
+    """A mechanism's smallest target epsilon, and delta. Its noise would give another mechanism another epsilon."""
+    budget = {name: value for name in ("epsilon", "delta") if (value := dict(mechanism).get(name)) is not None}
+    return {name: min(value) if isinstance(value, tuple | list) else value for name, value in budget.items()}
 
 
 def terms_of(private: Local, local: Local) -> dict[str, Any]:

@@ -47,7 +47,7 @@ class Costs:
             return [Spending(1.0, self.count_noise(number), 1, "held out")] if noisy else []
         if not self.has_ledgers_unit:
             return [Spending(1.0, 0.0, 1)]
-        account, size = self._counting.account, int(self._counting.training[self._site])
+        account, size = self._counting.account(self._site), int(self._counting.training[self._site])
         if step == "train":
             work = account.workloads[size]
             return [Spending(work.rate, account.multipliers[size], work.steps)]

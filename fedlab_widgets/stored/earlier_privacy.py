@@ -30,12 +30,12 @@ class EarlierPrivacyRecord(PrivacyRecord):
     def planned_rounds(self) -> Tensor | None:
         return super().planned_rounds if Change.PLANNED_PARTICIPATION.applies_to(self.revision) else None
 
-    def sample_account(self, private: Any, sizes: Tensor) -> SampleAccount:
+    def sample_account(self, private: Any, sizes: Tensor, client: int = 0) -> SampleAccount:
         rounds = self.experiment.rounds
         if not Change.PER_CLIENT_NOISE.applies_to(self.revision):
             private = private.calibrated(sizes, rounds)
         is_quick = Change.QUICK_CALIBRATION.applies_to(self.revision)
-        return private.account(sizes, rounds, self.demands, self.planned_rounds, is_quick)
+        return private.account(sizes, rounds, self.demands, self.planned_rounds, is_quick, client)
 
     def _omits_noise(self) -> bool:
         e = self.experiment

@@ -18,7 +18,7 @@ from ..engine.plan import Plan
 from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
 from ..experiments.paths import value_at
-from ..experiments.privacy_choice import with_dp_sgd, without_dp_sgd
+from ..experiments.privacy_choice import budget_of, with_dp_sgd, without_dp_sgd
 from ..experiments.remedies import remedies, taken_out
 from ..parts.evaluate.accuracy import Accuracy
 from ..parts.evaluate.gaps import Gaps
@@ -101,7 +101,7 @@ def _mechanism(e: Experiment) -> tuple[str, Part, Part | None]:
 
 def _levels(epsilons: Iterable[float] | None, mechanism: Part) -> dict[str, float]:
     if epsilons is None:
-        own = dict(mechanism)["epsilon"] or USUAL_EPSILON
+        own = budget_of(mechanism).get("epsilon", USUAL_EPSILON)
         epsilons = [own, float(f"{own / 3:.1g}"), float(f"{own / 10:.1g}")]
         if "noise_multiplier" in dict(mechanism):
             epsilons.append(math.inf)

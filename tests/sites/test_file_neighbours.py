@@ -12,6 +12,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.engine.site_counts import count_noise
 from fedlab_widgets.readers.tables.declared_schema import SiteTable
 from fedlab_widgets.sites import site
+from fedlab_widgets.sites.costs import Costs
 from fedlab_widgets.sites.messages import Request, pack, unpack
 from tests.marks import slow_except
 
@@ -123,8 +124,10 @@ def test_persons_at_sites_train_and_count_as_in_the_preview(direct, tmp_path, mo
     sites = direct(files, schema_for("person"))
     constant_noise(monkeypatch, 0.5)
     monkeypatch.setattr(count_noise, "_seeded", lambda counts, deviation, key: count_noise.noised(counts, deviation))
-    local = fl.Adam(steps=2, batch=None).private(8, unit="person", secret_noise=True)
+    local = fl.Adam(steps=2, batch=None).private([8, 4], unit="person", secret_noise=True)
     real = sites.run(local=local, fairness=fl.ParityPrices(), **{"task.noisy_counts": True})
+    charged = [Costs(real.experiment, name).of(("train", 1))[0][1] for name in files]
+    assert charged == real.privacy_report().by_client().noise_multiplier.tolist() and charged[0] < charged[1]
     e = real.experiment.changed(task=fl.Sites.simulated(files, sites.study.table))
     preview = fl.run(e.changed(**{"task.noisy_counts": True}), progress=False)
     torch.testing.assert_close(real.tensor("model"), preview.tensor("model"))

@@ -28,8 +28,8 @@ def weakened(kind, factor):
             return super()._with_noise(rows, keys, replace(ledger, noise_multiplier=ledger.noise_multiplier * factor))
 
     class InSteps(fl.PrivateSGD):
-        def _noise(self, world, sizes):
-            return super()._noise(world, sizes) * factor
+        def _noise(self, world, ids, sizes):
+            return super()._noise(world, ids, sizes) * factor
 
     if kind in ("sample", "person"):
         x = np.random.default_rng(0).normal(size=(600, 2))

@@ -15,6 +15,7 @@ from .round_losses import RoundLoss, epsilon_after
 from .worst_client import worst_epsilon
 
 LEVELS = 12     # different noise multipliers at most, since each needs its own accountant
+TARGETS = 100   # different epsilons of the clients at most, for the same reason
 SIMILAR = 1.02  # clients whose sizes are within this ratio always share one
 # If clients train unequally often, most stay far below the target. All levels but the first then need only come close.
 UNEVEN_TOLERANCE = 0.95
@@ -116,12 +117,11 @@ def with_noise(workloads: tuple[Workload, ...], rounds: int, multiplier: float, 
                          StatisticsNoise.sharing(demands, once, once * math.sqrt(rounds)), delta)
 
 
-@lru_cache(maxsize=64)
+@lru_cache(maxsize=2 * TARGETS)
 def with_target(workloads: tuple[Workload, ...], participations: tuple[int, ...], epsilon: float, delta: float,
-                demands: tuple[Demand, ...], is_quick: bool) -> SampleAccount:
+                statistics: StatisticsNoise, is_quick: bool) -> SampleAccount:
     """The account in which each workload spends epsilon in its `participations`. Raises ValueError for none."""
     once, rounds = single_release(epsilon, delta), dict(zip(workloads, participations, strict=True))
-    statistics = StatisticsNoise.sharing(demands, once, once * math.sqrt(max(participations)))
     account = SampleAccount({work.size: work for work in workloads}, {}, statistics, delta, True, is_quick)
 
     def spent(level: list[Workload], z: float) -> float:

@@ -120,9 +120,9 @@ class PrivacyRecord:
             return None
         return planned_rounds(e, torch.tensor([*self.training_sizes().values()]))
 
-    def sample_account(self, private: Any, sizes: Tensor) -> SampleAccount:
+    def sample_account(self, private: Any, sizes: Tensor, client: int = 0) -> SampleAccount:
         """The account of DP-SGD's optimiser `private`, for clients of these sizes [N]."""
-        return private.account(sizes, self.experiment.rounds, self.demands, self.planned_rounds)
+        return private.account(sizes, self.experiment.rounds, self.demands, self.planned_rounds, client=client)
 
     @property
     def masks_statistics(self) -> bool:

@@ -11,6 +11,7 @@ from ...core.language import translate
 from ...core.spec.part import Part, parts_in
 from ..experiment import Experiment
 from ..methods.recipes import DATA_AND_MODEL, is_users_own
+from ..privacy_choice import budget_of
 from .clauses import clauses
 from .sentence import Sentence
 
@@ -70,7 +71,7 @@ def _epsilon(e: Experiment) -> float | None:
 
 def _as_strong(new: Part, old: Part) -> bool:
     """A first budget in place of a noise level counts as no loss; `rising_epsilon` compares those."""
-    now, before = dict(new), dict(old)
+    now, before = dict(new) | budget_of(new), dict(old) | budget_of(old)
     less_noise = not now.get("epsilon") and (now.get("noise_multiplier") or 0) < (before.get("noise_multiplier") or 0)
     return type(new) is type(old) and not less_noise and all(
         (now.get(name) or inf) <= (before.get(name) or inf) for name in ("epsilon", "delta"))

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import math
 from contextlib import suppress
+from statistics import fmean
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...core.accounting.budget import single_release
@@ -109,7 +110,8 @@ def _noise_per_gradient(private: PrivateSGD, e: Experiment) -> float:
     multiplier = private.noise_multiplier or 0.0
     if private.epsilon is not None:
         # If clients are sampled, each needs less noise, but fewer are averaged. The two about cancel.
-        multiplier = approximate_multiplier(batch / size, steps, single_release(private.epsilon, private.delta) ** -2)
+        variance = fmean(single_release(epsilon, private.delta) ** 2 for epsilon in private._epsilons)
+        multiplier = approximate_multiplier(batch / size, steps, 1 / variance)
     share = multiplier / math.sqrt(private._noise_shares(e))
     return share * private.clip * _largest_class_weight(e) / batch
 

@@ -54,7 +54,7 @@ def guarantee_of(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
         unknown = replace(guarantee, spent=lambda round: math.inf, covers="unknown without the data")
         if record.repeated_rounds:
             return unknown
-        if (target := private.epsilon) is not None:
+        if target := max(private._epsilons, default=None):
             planned = private.budget_rounds or e.rounds
             return replace(guarantee, spent=lambda round: target if round <= planned else math.inf)
         if record.demands or private.protects_persons:  # this needs the clients that are unknown
@@ -65,13 +65,22 @@ def guarantee_of(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
     account = private.account_of(record, sizes.values())
     clients = {client: sizes[client] for client in e.participation(record.clients).eligible if sizes.get(client)}
 
-    def after(round: int) -> tuple[list[tuple[int, int]], bool]:
+    accounts = [(private.account_of(record, sizes.values(), group[0]), group) for group in private._by_target(clients)]
+
+    def after(round: int, group: Iterable[int] = clients) -> tuple[list[tuple[int, int]], bool]:
         """Each client's size and number of rounds, and whether the run has finished."""
-        rounds = charged_rounds(private, record, clients, round)
-        return [*zip(clients.values(), rounds, strict=True)], round == e.rounds
+        rounds = charged_rounds(private, record, group, round)
+        return [*zip((clients[client] for client in group), rounds, strict=True)], round == e.rounds
+
+    def spent(round: int) -> float:
+        return max((own.epsilon(*after(round, group)) for own, group in accounts), default=0.0)
+
+    def spent_on(round: int) -> dict[str, float]:
+        shares = [own.breakdown(*after(round, group)) for own, group in accounts]
+        return {name: max(each[name] for each in shares) for name in shares[0]}
 
     if record.demands:
-        guarantee = replace(guarantee, spent_on=lambda round: account.breakdown(*after(round)))
+        guarantee = replace(guarantee, spent_on=spent_on)
     if (shares := private._noise_shares(e)) > 1:
         fractions = _unknown_noise(e, record.clients, len(clients), shares)
         guarantee = replace(
@@ -80,7 +89,7 @@ def guarantee_of(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
                 who: account.with_less_noise(fraction).epsilon(*after(round)) for who, fraction in fractions.items()
             },
         )
-    return replace(guarantee, spent=lambda round: account.epsilon(*after(round)))
+    return replace(guarantee, spent=spent)
 
 
 def _unknown_noise(e: Experiment, clients: int, with_samples: int, shares: int) -> dict[str, float]:

@@ -144,7 +144,7 @@ def _smallest_share(private: PrivateSGD, plan: Plan) -> float:
 def _shares_by_round(private: PrivateSGD, plan: Plan) -> list[float]:
     """The deviation of a client's noise in each round, before it is divided by the number of units."""
     world = plan.world
-    deviation = float(private._noise(world, world.protected_counts[:1]))
+    deviation = float(private._noise(world, torch.tensor([0]), world.protected_counts[:1]))
     if weights := private_class_weights(world):
         deviation *= float(weights.per_sample.max())
     return [private.rate(round, world.rounds) * deviation for round in range(1, world.rounds + 1)]

@@ -51,6 +51,8 @@ def client_epsilons(run) -> pd.DataFrame:
         >>> import fedlab_widgets as fl
         >>> fl.client_epsilons(fl.run(fl.recipe("dp-sgd-local"))).epsilon.max()  # doctest: +SKIP
     """
+    import pandas as pd
+
     from ...core.events import RoundEnded, Started
     from ...parts.local.private_sgd import PrivateSGD
     from ...parts.privatise.local_noise import LocalDP
@@ -79,7 +81,9 @@ def client_epsilons(run) -> pd.DataFrame:
         sizes = record.protected_counts().values() if depends_on_all else table.rows.clip(lower=1).tolist()
         table["rounds"] = charged_rounds(local, record, table.index, record.rounds)
         unit = "person" if local.protects_persons else e.task.privacy_unit(lambda: rows_of(e.task))[0]
-        return _of_rows(local, local.account_of(record, sizes), record, table, unit)
+        tables = [_of_rows(local, local.account_of(record, sizes, clients[0]), record, table.loc[clients], unit)
+                  for clients in local._by_target(table.index)]
+        return pd.concat(tables).loc[table.index]
     settings = start.settings
     ledger = LocalLedger(e.privatise.mechanism, settings["noise_multiplier"], settings["delta"])
     spent = {n: math.inf if record.adds_no_noise("privatise") else ledger.epsilon(int(n))

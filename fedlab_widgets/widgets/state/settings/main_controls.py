@@ -14,6 +14,7 @@ from ....experiments.labels import EXAMPLES, method_label
 from ....experiments.methods.identity import label_of_parts
 from ....experiments.no_effect import idle_slots
 from ....experiments.paths import clients_path, has_path, value_at, within
+from ....experiments.privacy_choice import budget_of
 from ....experiments.remedies import remedies
 from ....parts.attack.base import attacker_count
 from ....parts.partition.base import Partition
@@ -122,8 +123,8 @@ def privacy_part(e: Experiment) -> tuple[str, Part | None]:
 
 
 def target_epsilon(e: Experiment) -> float | None:
-    """The ε of that mechanism, if it has one."""
-    return getattr(privacy_part(e)[1], "epsilon", None)
+    """The ε of that mechanism, if it has one; the smallest, if each client has its own."""
+    return budget_of(privacy_part(e)[1] or {}).get("epsilon")
 
 
 def _optimiser(e: Experiment) -> Part:
@@ -221,7 +222,9 @@ def _epsilon(at: str, private: Part | None) -> Control:
         return Control("number", None, "privatise.epsilon", text="∞")
     noise = getattr(private, "noise_multiplier", None)
     path = f"{at}.epsilon" if "epsilon" in type(private).model_fields else ""
-    return Control("number", getattr(private, "epsilon", None), path, text="–" if noise is None else f"σ={noise:g}")
+    if isinstance(epsilon := getattr(private, "epsilon", None), tuple):
+        return Control("number", None, path, text=f"{min(epsilon):g}–{max(epsilon):g}")
+    return Control("number", epsilon, path, text="–" if noise is None else f"σ={noise:g}")
 
 
 def _built_in_privacy(e: Experiment, shown: Part | None) -> dict[str, Control]:

@@ -51,7 +51,7 @@ def kept_guarantee(e: Experiment, changes: Changes) -> Changes:
     of_recipe = dict(privacy_part(BOOK[e.name].experiment)[1] or {}) if is_method(e.name) else {}
     terms = {name: value for name, value in non_default_fields(mechanism) if name in TERMS}
     if target_epsilon(new) is not None:  # even a default ε is on the screen, and so must stay
-        terms["epsilon"] = target_epsilon(e)
+        terms["epsilon"] = None if target_epsilon(new) == target_epsilon(e) else target_epsilon(e)
     kept = {name: value for name, value in terms.items() if value not in (None, of_recipe.get(name))}
     return {f"{path}.{name}": kept[name] for name, value in successor or () if kept.get(name, value) != value}
 

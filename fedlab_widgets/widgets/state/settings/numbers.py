@@ -6,7 +6,7 @@ import math
 import operator
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
-from typing import Any
+from typing import Any, get_args
 
 from pydantic.fields import FieldInfo
 
@@ -82,12 +82,7 @@ def stops_of(e: Experiment, path: str, start: Experiment) -> tuple[float, ...]:
     field = _field(e, path)
     candidates = (value_at(start, path) if has_path(start, path) else None, field and field.default, value_at(e, path))
     anchor = next((each for each in candidates if isinstance(each, (int, float)) and math.isfinite(each)), 1)
-    bounds = {
-        name: getattr(each, name)
-        for each in (field.metadata if field else ())
-        for name in _LIMITS
-        if hasattr(each, name)
-    }
+    bounds = _bounds(field) if field else {}
     if path == SAMPLING[PER_ROUND][0] and (eligible := included_count(e)):
         bounds["le"] = max(eligible, anchor)  # every larger number selects the same clients
     low, high = bounds.get("ge", bounds.get("gt", -math.inf)), bounds.get("le", bounds.get("lt", math.inf))
@@ -101,6 +96,13 @@ def stops_of(e: Experiment, path: str, start: Experiment) -> tuple[float, ...]:
     zero = [0] if low == 0 else []
     allowed = (n for n in {*stops, *zero, anchor} if all(_LIMITS[name](n, bound) for name, bound in bounds.items()))
     return tuple(sorted(allowed))
+
+
+def _bounds(field: FieldInfo) -> dict[str, float]:
+    """A field that takes a number or a list states them in the first member of its union."""
+    number = next(iter(get_args(field.annotation)), float)
+    marks = field.metadata or FieldInfo.from_annotation(number).metadata
+    return {name: getattr(mark, name) for mark in marks for name in _LIMITS if hasattr(mark, name)}
 
 
 def _ladder(anchor: float) -> list[float]:

@@ -73,7 +73,7 @@ def verdict_of(e: Experiment) -> Verdict:
     low, high = ORDINARY_EPSILON
     local = e.privatise if e.privatise and not e.privatise.central else None   # its calibration is quick
     targets = [path for path, part in paths_in(e) if "noise_multiplier" in dict(part) and part is not local
-               and low <= (dict(part).get("epsilon") or 0) <= high]
+               and isinstance(epsilon := dict(part).get("epsilon"), float) and low <= epsilon <= high]
     quick = _examine(e, {f"{path}.noise_multiplier": 1.0 for path in targets}, warm=False)
     paths = [at for problem in quick.problems for at in problem.paths or ["net"]]
     if any(at.startswith(f"{path}.") for at in paths for path in targets) or "net" in paths and _pretrains(e):
