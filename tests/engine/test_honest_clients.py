@@ -58,6 +58,8 @@ def as_stored_earlier(run):
     file, lines = run.path / "events.jsonl", []
     for event in map(json.loads, file.read_text(encoding="utf-8").splitlines()):
         del event["crc32"]
+        if "settings" in event:
+            event["settings"]["fedlab_widgets"] = "0.9.0"
         if event.pop("malicious", None):
             event["metrics"]["worst_client"] = event["metrics"].pop("attacker_accuracy")
         lines.append(json.dumps(event) + "\n")

@@ -81,8 +81,6 @@ class Replay:
         recorded = _find(event, self._checked)
         if recorded is None:
             return None
-        if _predates_a_metric(recorded, event):
-            return Repeat(recorded)
         try:
             _check_equal(event, recorded.fixed())
         except Mismatch:
@@ -163,10 +161,6 @@ def _is_comparable(recorded: Settings, settings: Settings) -> bool:
     same_version = recorded.get("fedlab_widgets") == settings["fedlab_widgets"]
     same_code = recorded.get("code", settings["code"]) == settings["code"]
     return same_version and same_code and not moved(recorded, settings)
-
-
-def _predates_a_metric(recorded: Event, event: Event) -> bool:
-    return isinstance(recorded, Evaluated) and isinstance(event, Evaluated) and {*recorded.metrics} < {*event.metrics}
 
 
 def _keys(event: Event) -> list[Hashable]:
