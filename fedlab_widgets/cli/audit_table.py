@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import warnings
+from dataclasses import replace
 from pathlib import Path
 
 from ..core.errors import BadInput
@@ -38,4 +39,5 @@ def audit_table(path: str, roles: dict, favourable: str | None = None) -> Audit:
     rows, client, said = rows_to_audit(frame, **roles)
     if said:
         warnings.warn(said, stacklevel=2)
-    return audit(rows, **roles | {"client": client}, favourable=favourable, source=Path(path).name)
+    found = audit(rows, **roles | {"client": client}, favourable=favourable, source=Path(path).name)
+    return replace(found, notes=(*filter(None, [said]), *table.notes, *found.notes))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Generator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -17,7 +17,7 @@ from ..core.identifiers import alike, clean, identifiers
 from ..core.watched import finished, watched
 from ..readers.user_arrays import without_tensors
 from .audit_labels import labels_of
-from .criteria import RATES
+from .criteria import RATES, criterion_key
 from .names import capital, people
 from .pid import MOST_GROUPS, Disparity
 from .predictions import Predictions
@@ -42,12 +42,34 @@ class Audit(Predictions):
         notes: The warnings that `audit` issued.
         attributes: The audited rows without their predictions and outcomes, for `slices`.
         errors: Whether each row's prediction is wrong or, without outcomes, unfavourable.
+        counterpart: If some rows lack a true label, demographic parity counts all rows and the other criteria only
+            the labelled ones. Each of these audits then holds the other.
     """
 
     source: str = ""
     notes: tuple[str, ...] = ()
     attributes: pd.DataFrame | None = None
     errors: np.ndarray | None = None
+    counterpart: Audit | None = None
+
+    @property
+    def labelled(self) -> Audit:
+        """The audit of the rows that have a true label, if there are any."""
+        return self if self.truth_known else self.counterpart or self
+
+    @cached_property
+    def criteria(self) -> tuple[str, ...]:
+        """The criteria that the labelled rows support."""
+        return super().criteria if self.labelled is self else self.labelled.criteria
+
+    def under(self, criterion: str) -> Audit:
+        """The same predictions, judged by another fairness criterion; see `Predictions.under`."""
+        key = criterion_key(criterion)
+        if self.counterpart is None or key == self.criterion:
+            return super().under(key)
+        if self.criterion != "parity":
+            return self.counterpart.under(key)
+        return self._under.setdefault(key, replace(self.counterpart, criterion=key, counterpart=self, notes=self.notes))
 
     @property
     def table(self) -> np.ndarray:
@@ -66,7 +88,12 @@ class Audit(Predictions):
 
         for _ in watched(self.chance_in_steps(), "Computing null ranges", 1, done=float):
             pass   # `read` finds it drawn
-        return read(self)
+        return self._with_error_rates(read(self))
+
+    def _with_error_rates(self, reading: Reading) -> Reading:
+        from .reading import read
+
+        return reading if self.labelled is self else replace(reading, errors=read(self.labelled, draws=0).errors)
 
     def text(self) -> str:
         """The report as plain text, with one line per client, largest gap first."""
@@ -111,7 +138,7 @@ class Audit(Predictions):
 
         if self.attributes is None or self.errors is None:
             raise BadInput("this audit has counts but no rows; create it with fl.audit(frame, ...)")
-        metric = "error rate" if self.truth_known else "rate of unfavourable predictions"
+        metric = "error rate" if self.labelled.truth_known else "rate of unfavourable predictions"
         return discover(SampleErrors(self.attributes, self.errors, metric, "rows"), **search)
 
     def figure(self, name: str = "hull") -> Figure:
@@ -167,8 +194,8 @@ def audit(frame: pd.DataFrame, *, prediction, group, client, outcome=None, favou
           source: str = "", criterion: str = "parity") -> Audit:
     """Audit a model's predictions for group fairness, overall and by client. The data never leave this process.
 
-    Predictions and outcomes are matched even if they are spelled differently (1, "1.0", "Yes"). Rows in which either is
-    marked as unknown are dropped with a warning.
+    Predictions and outcomes are matched even if they are spelled differently (1, "1.0", "Yes"). A row whose outcome is
+    missing or marked as unknown counts only for the selection rates. One with an unknown prediction is left out.
 
     A single gap has Newcombe's interval. Several use its construction with Clopper-Pearson limits, as does one that
     only expected counts below 5 would make significant. All pairs with a group of fewer than 20 samples share a tenth
@@ -181,8 +208,8 @@ def audit(frame: pd.DataFrame, *, prediction, group, client, outcome=None, favou
         group: The column of the sensitive attribute. A list of columns gives intersectional groups such as "f, black".
         client: The column that identifies clients.
         outcome: The column of true labels. Without it, only selection rates are compared.
-        favourable: The favourable label. With two labels it defaults to the later one. With more it is required, and
-            all other labels count as unfavourable.
+        favourable: The favourable label. It is required unless the labels are 0 and 1, Boolean, or no and yes. All
+            other labels count as unfavourable.
         bins: For a numeric group column, the number of quantile bins or the bin edges. For several columns, `{column:
             bins}`.
         source: The name of the data file, for the printable report.
@@ -221,31 +248,43 @@ def audit(frame: pd.DataFrame, *, prediction, group, client, outcome=None, favou
     ordered = isinstance(frame[truth].dtype, pd.CategoricalDtype) and frame[truth].cat.ordered
     names, good, of_outcomes, of_answers, notes = labels_of(outcomes, answers, favourable, ordered)
     y, p = np.array([*of_outcomes, -1])[y], np.array([*of_answers, -1])[p]
-    known = (y >= 0) & (p >= 0)
+    known = p >= 0
     for role, name in (("client", client), *(("group", name) for name in crossed)):
-        codes, found = _codes(frame[name], role)
+        codes, values = _codes(frame[name], role)
         known &= codes >= 0
-        notes += alike(name, (value for value in found if isinstance(value, str)))
+        notes += alike(name, (value for value in values if isinstance(value, str)))
     notes += alike(truth, (value for value in outcomes if isinstance(value, str)))
     if not known.all():
-        first = frame[[*dict.fromkeys([*columns.values(), *crossed])]].iloc[known.argmin()].to_dict()
-        left_out = f"{(~known).sum():,} of {len(frame):,} rows have an unknown value, as in {first!r:.160}"
+        left_out = f"{(~known).sum():,} of {len(frame):,} rows have an unknown prediction, group or client"
         if not known.any():
             raise BadInput(f"{left_out}; fill these in, or choose other columns")
         notes.append(f"{left_out}, and are left out")
         frame, y, p = frame[known], y[known], p[known]
     group_codes, groups = _groups(frame, group, without_tensors(bins))
     client_codes, clients = _codes(frame[client], "client")
+    labelled = y >= 0
+    if not labelled.all():
+        notes.append(f"{(~labelled).sum():,} of {len(y):,} rows have no true label, and count only for selection rates")
     for note in notes:
         warnings.warn(note, stacklevel=2)
     shape = (len(clients), len(groups), 2, 2)
-    cell = ((client_codes * shape[1] + group_codes) * 2 + y) * 2 + p
-    counts = np.bincount(cell, minlength=int(np.prod(shape))).reshape(shape)
+
+    def counted(labels: np.ndarray) -> np.ndarray:
+        cell = ((client_codes * shape[1] + group_codes) * 2 + labels) * 2 + p
+        return np.bincount(cell[labels >= 0], minlength=int(np.prod(shape))).reshape(shape)
+
     called = {role: str(name) for role, name in columns.items()} | {"group": ", ".join(map(str, crossed))}
     attributes = frame.loc[:, [name not in (prediction, truth) for name in frame.columns]].copy()
     attributes[client] = pd.Categorical.from_codes(client_codes, _names(clients))   # numbers too are names here
-    return Audit(counts, groups, names, good, _names(clients), columns=called, source=source, notes=tuple(notes),
-                 attributes=attributes, errors=p != (good if outcome is None else y), criterion=criterion)
+    found = Audit(counted(y), groups, names, good, _names(clients), columns=called, source=source, notes=tuple(notes),
+                  attributes=attributes[labelled], errors=(p != (good if outcome is None else y))[labelled])
+    if not labelled.all():
+        counterpart = found if len(np.unique(group_codes[labelled])) > 1 else None
+        found = replace(found, counts=counted(p), counterpart=counterpart,
+                        columns={role: name for role, name in called.items() if role != "outcome"})
+        if counterpart is None:
+            found = replace(found, attributes=attributes, errors=p != good)
+    return found.under(criterion)
 
 
 def _groups(frame: pd.DataFrame, group, bins) -> tuple[np.ndarray, tuple[str, ...]]:
@@ -339,7 +378,7 @@ def _ranges(column: pd.Series, name, bins) -> tuple[np.ndarray, list[str]]:
 
 
 def _column(frame: pd.DataFrame, role: str, name) -> pd.Series:
-    """A column of the frame. Raises BadInput when it is missing, twice there, or has gaps."""
+    """A column of the frame. Raises BadInput when it is missing, twice there, or (but for outcomes) has gaps."""
     try:
         known = name in frame.columns
     except TypeError:
@@ -351,7 +390,7 @@ def _column(frame: pd.DataFrame, role: str, name) -> pd.Series:
     if column.ndim != 1:
         raise BadInput(f"{role} = {name!r} matches several columns of the frame; give them distinct names")
     gaps = int(column.isna().sum())
-    if gaps:
+    if gaps and role != "outcome":
         raise BadInput(f"{role} = {name!r} has {gaps:,} missing values; drop these rows or fill in a placeholder value")
     return column
 
@@ -372,7 +411,7 @@ def _codes(column: pd.Series, role: str) -> tuple[np.ndarray, list]:
         order = sorted(range(len(found)), key=found.__getitem__)
     except TypeError:
         order = sorted(range(len(found)), key=lambda i: (type(found[i]).__name__, str(found[i])))
-    place = np.empty(len(found), dtype=np.int64)
+    place = np.full(len(found) + 1, -1)
     place[order] = np.arange(len(found))
     return place[codes], [found[i] for i in order]
 

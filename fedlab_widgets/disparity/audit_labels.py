@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from ..core.data.favourable import NO, YES, ask_for_favourable, evident_favourable
 from ..core.errors import BadInput
 from ..core.identifiers import NUMBER, PLACEHOLDERS, in_order, match, matcher
-from .names import NO, YES
 
 MANY = 1000   # distinct values beyond which a column is surely not one of labels
 UNKNOWN = PLACEHOLDERS - {"none"} | {"?", "n/k", "unknown", "not known", "missing"}
@@ -29,7 +29,7 @@ def labels_of(outcomes: Sequence[Any], predictions: Sequence[Any], favourable: A
     Args:
         outcomes: The distinct outcomes, in order.
         predictions: The distinct predictions.
-        favourable: A value of either column. None stands for the later of two.
+        favourable: A value of either column. None stands for 1, True or yes beside their opposite.
         ordered: Whether the user declared the order of the outcomes.
 
     Raises:
@@ -45,6 +45,8 @@ def labels_of(outcomes: Sequence[Any], predictions: Sequence[Any], favourable: A
         labels = [by_name[name] for name in in_order(by_name)]
         if all(_side(label) is not None for label in labels):
             labels.sort(key=lambda label: bool(_side(label)))
+    if favourable is None and (evident := evident_favourable(labels)) is not None:
+        favourable = labels[evident]
     good = None if favourable is None else _find(favourable, [*meant.items(), *zip(labels, labels, strict=True)])
     unpredicted = set(truths) - set(meant.values())
     if strange and (len(labels) > MANY or not _compatible(truths, strange, unpredicted, good)):
@@ -58,7 +60,7 @@ def labels_of(outcomes: Sequence[Any], predictions: Sequence[Any], favourable: A
         names, place = tuple(map(str, labels)), {label: i for i, label in enumerate(labels)}
     else:
         names, place = (f"not {good}", str(good)), {label: int(label == good) for label in labels}
-    return Labels(names, 1 if good is None else place[good], [place[v] if v in truths else -1 for v in outcomes],
+    return Labels(names, place[good], [place[v] if v in truths else -1 for v in outcomes],
                   [place[meant[v]] if v in meant else -1 for v in predictions], notes)
 
 
@@ -100,10 +102,9 @@ def _check(labels: list[Any], favourable: Any, good: Any) -> None:
     if len(labels) > MANY:
         raise BadInput(f"outcome has {len(labels):,} different values ({_some(labels)}); pass labels, e.g. score > "
                        "0.5, not scores")
-    if favourable is None and len(labels) > 2:
-        raise BadInput(f"outcome has {len(labels)} values ({_some(labels)}); specify the favourable one, e.g. "
-                       f"favourable={labels[-1]!r}")
-    if favourable is not None and good is None:
+    if favourable is None:
+        raise BadInput(f"an audit compares how often groups get the favourable label; {ask_for_favourable(labels)}")
+    if good is None:
         raise BadInput(f"favourable = {favourable!r} is not a value of outcome or prediction; they contain "
                        f"{_some(labels)}")
 

@@ -27,8 +27,9 @@ from ..core.version import __version__
 from ..drawing.figure import PATIENCE, _font, in_chrome
 from ..drawing.html_table import Cell, Row, html_table, tag
 from ..drawing.short_names import shortened
+from ..readers.report import as_sentence
 from ..readers.tables.person_columns import are_personal, is_about_persons
-from .reading import MEANS, Reading, bits, in_data, larger, percent, signed
+from .reading import MEANS, Reading, bits, in_data, larger, other_pairs, percent, read, signed
 from .roc_hull import one_against_rest
 from .roc_hull_figure import headline, sentence
 
@@ -99,7 +100,8 @@ def page(audit) -> str:
     Raises BadInput where a group has fewer than ten people, and where everybody is given the same answer.
     """
     if is_about_persons(audit.columns.get("client", "")) or are_personal(audit.clients):
-        audit = replace(audit, clients=[f"no. {number}" for number in range(1, len(audit.clients) + 1)])
+        notes = tuple(note for note in audit.notes if not any(repr(name) in note for name in audit.clients))
+        audit = replace(audit, clients=[f"no. {number}" for number in range(1, len(audit.clients) + 1)], notes=notes)
     counts, good = audit.counts, audit.favourable
     some = [g for g, n in enumerate(counts.sum((0, 2, 3))) if n]
     counts, groups = counts[:, some], [audit.groups[g] for g in some]
@@ -114,14 +116,14 @@ def page(audit) -> str:
     yes, n = counts[:, :, :, good].sum(2), counts.sum((2, 3))
     r = audit.reading
     table, fewer = _clients_table(r, groups, yes, n)
-    whole = counts.sum(0)
+    whole, labelled = counts.sum(0), audit.labelled
     open_ = bool((np.minimum(yes.sum(0), (n - yes).sum(0)) >= LEAST).all())
     title = f"Who is predicted “{safe(r.answer)}”?"
     first = (f"<h1>{title}</h1><p class=who>{safe(_origin(audit))} {counts.sum():,} people, "
              f"{safe(r.places(len(audit.clients)))}; groups: "
-             f"{safe(', '.join(groups))}.</p><h2>Summary</h2>{_words(audit, whole, groups, fewer, open_)}<h2>Results "
+             f"{safe(', '.join(groups))}.</p><h2>Summary</h2>{_words(audit, fewer)}<h2>Results "
              f"by {safe(r.place)}</h2>{table}<h2>Limitations</h2>{listed(LIMITS)}")
-    criteria = f"<h2>Fairness criteria</h2>{_criteria(whole, groups, good)}" if audit.truth_known else ""
+    criteria = _criteria(whole, labelled.counts[:, some].sum(0), groups, good) if labelled.truth_known else ""
     middle = hull_svg(audit, LEAST) + parts(audit.reading) if open_ else (
         f"<p>The disparity decomposition is withheld: it would reveal a count of fewer than {LEAST} people.</p>")
     second = f"<h2>Disparity decomposition</h2>{middle}{criteria}"
@@ -132,7 +134,8 @@ def page(audit) -> str:
 
 def _origin(audit) -> str:
     """Which file was read when, by what, and which column was taken for what."""
-    named = ", ".join(f"{audit.columns[role]} ({what})" for role, what in ROLES.items() if role in audit.columns)
+    columns = audit.labelled.columns
+    named = ", ".join(f"{columns[role]} ({what})" for role, what in ROLES.items() if role in columns)
     return (f"{audit.source or 'A table'}, read on {date.today()} by FedLab Widgets {__version__}."
             + f" Columns: {named}." * bool(named))
 
@@ -195,32 +198,43 @@ def _rate(part, n) -> str:
     return percent(part / n) if min(part, n - part) >= LEAST else HIDDEN
 
 
-def _words(audit, whole, groups, fewer, open_) -> str:
-    """The sentences that need no bits, without those that would give away a small number."""
-    if not open_:
-        return (f"<p>Selection rates are not compared: in one group fewer than {LEAST} people received one of the "
-                "predictions.</p>")
-    said = list(audit.reading.message)
-    pair = [groups.index(r.group) for r in (audit.reading.gap.first, audit.reading.gap.second)]
-    if audit.truth_known and whole.sum(2)[pair].min() < LEAST:   # labels of the two groups
-        said.remove(in_data(audit.reading))
-    if fewer:
-        said[-1] = said[-1].split(" (")[0].rstrip(".") + "."   # who was not counted, and why, are small numbers
-    if audit.truth_known and whole.min() >= LEAST and not fewer:
-        said[0] = audit.reading.verdict
-    elif audit.reading.verdict != said[0] and whole.min() >= LEAST:   # without the clients' small counts
-        said[0] += " But error rates differ between the groups, overall or within clients; see Fairness criteria."
-    return listed(said)
+def _words(audit, fewer) -> str:
+    """The findings and the notes, without the sentences that would give away a small number."""
+    notes = [*map(as_sentence, audit.notes)]
+    is_open = audit.counts.sum((0, 2)).min(1) >= LEAST
+    if is_open.sum() < 2:
+        return listed([f"Selection rates are not compared: in one group fewer than {LEAST} people received one of the "
+                       "predictions.", *notes])
+    r, labelled = audit.reading, dict(zip(audit.groups, audit.labelled.counts.sum(0), strict=True))
+    closed = [group for group, shown in zip(audit.groups, is_open, strict=True) if not shown]
+    if withheld := [rate.group for rate in r.rates if rate.n and rate.group in closed]:
+        notes.append(f"Not compared, because fewer than {LEAST} people received one of the predictions: "
+                     f"{', '.join(withheld)}.")
+    clear = {group for group, table in labelled.items() if table.min() >= LEAST}
+    errors = tuple(each for each in r.errors if {each.gap.first.group, each.gap.second.group} <= clear)
+    if r.gap.first.group in closed or r.gap.second.group in closed:
+        r = read(audit.with_counts(audit.counts * is_open[:, None, None]), draws=0)
+    r = replace(r, errors=errors)
+    said = [r.verdict, *r.details]
+    if audit.truth_known and min(labelled[side.group].sum(1).min() for side in (r.gap.first, r.gap.second)) < LEAST:
+        said.remove(in_data(r))
+    if withheld:   # the other pairs may include these groups
+        said = [line for line in said if line not in other_pairs(r)]
+    if fewer:   # who was not counted, and why, are small numbers
+        said[said.index(r.message[-1])] = r.message[-1].split(" (")[0].rstrip(".") + "."
+    return listed([*said, *notes])
 
 
-def _criteria(whole, groups, good) -> str:
-    """Each group's rates and each criterion's largest difference. whole: [group, label, prediction]."""
+def _criteria(everybody, whole, groups, good) -> str:
+    """Each group's rates and each criterion's largest difference, from the counts [group, label, prediction] of
+    everybody and (`whole`) of those with a true label."""
+    selected, refused = everybody[:, :, good].sum(1), everybody[:, :, 1 - good].sum(1)
     n, k, true = whole.sum((1, 2)), whole[:, :, good].sum(1), whole[:, good].sum(1)
     hit = whole[:, good, good]
     wrong = k - hit
     clear = np.min([hit, wrong, true - hit, n - true - wrong], axis=0) >= LEAST   # all four, as rates give all away
     with np.errstate(invalid="ignore", divide="ignore"):
-        rates = {"rate": np.where(np.minimum(k, n - k) >= LEAST, k / n, np.nan)}
+        rates = {"rate": np.where(np.minimum(selected, refused) >= LEAST, selected / (selected + refused), np.nan)}
         rates |= {name: np.where(clear, over / under, np.nan) for name, over, under in (
             ("tpr", hit, true), ("fpr", wrong, n - true), ("ppv", hit, k))}
     names = {"rate": "selection rate", "tpr": "true positive rate",
@@ -233,16 +247,18 @@ def _criteria(whole, groups, good) -> str:
         value = found and max(found, key=lambda d: d[0])
         said = (f"{signed(100 * value[0])} points at most ({safe(value[1])} − {safe(value[2])})" if len(found) == len(
             which) else "withheld, because a count is below " + str(LEAST))
+        if len(found) == len(which) and any(np.isnan(rates[r]).any() for r in which):
+            said += ", among the groups shown"
         lines.append(f"<b>{name}</b> compares {what}: {said}. {when}")
-    return (html_table(["group", *names.values()], rows, class_="few")
+    return ("<h2>Fairness criteria</h2>" + html_table(["group", *names.values()], rows, class_="few")
             + f"<ul>{''.join(f'<li>{line}' for line in [*lines, TOGETHER])}</ul>")
 
 
 def _largest(rates, groups) -> tuple[float, str, str] | None:
-    """The largest difference of two groups' rates, larger first; None where one of the rates is not to be shown."""
-    if np.isnan(rates).any():
+    """The largest difference of two groups' rates, larger first; None unless two rates may be shown."""
+    if len(shown := np.flatnonzero(~np.isnan(rates))) < 2:
         return None
-    a, b = max(itertools.permutations(range(len(rates)), 2), key=lambda p: rates[p[0]] - rates[p[1]])
+    a, b = max(itertools.permutations(shown, 2), key=lambda p: rates[p[0]] - rates[p[1]])
     return float(rates[a] - rates[b]), groups[a], groups[b]
 
 

@@ -229,6 +229,7 @@ def tables(source) -> tuple[np.ndarray, np.ndarray | None]:
     last reading. Counts are their own people."""
     if not hasattr(source, "predictions"):
         return source, None
+    source = getattr(source, "labelled", source)   # of an audit, some rows may lack a true label
     if not source.predictions().truth_known:
         raise BadInput("these predictions have no true labels, so accuracy is undefined; specify an outcome column")
     told = source.predictions().favoured

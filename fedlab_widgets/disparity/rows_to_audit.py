@@ -1,4 +1,4 @@
-"""The rows of a table that an audit can read: without a gap in its columns, and each of some client."""
+"""The rows of a table that an audit can read: with a prediction and a group, and each of some client."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ def rows_to_audit(frame: pd.DataFrame, *, prediction: Hashable, group: Hashable 
     if any(named.count(name) > 1 for name in (outcome, prediction) if name is not None):
         raise BadInput("the true and predicted labels must be different columns; choose another column for "
                        f"{prediction!r} or {outcome!r}")
-    used = frame.dropna(subset=[c for c in dict.fromkeys(named) if c is not None])
+    used = frame.dropna(subset=[c for c in dict.fromkeys(named[1:]) if c is not None])
     if not len(used):
         raise BadInput("every row has a missing value in one of these columns, so none is left; choose other columns, "
                        "or fill in the missing values")
-    said = f"{len(frame) - len(used):,} of {len(frame):,} rows have a missing value in these columns and are left out. "
+    said = f"{len(frame) - len(used):,} of {len(frame):,} rows lack a prediction, group or client and are left out. "
     said = said if len(used) < len(frame) else ""
     if client is None:
         client = "made-up client"

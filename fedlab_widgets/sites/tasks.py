@@ -87,7 +87,9 @@ def described(transport: Transport, names: Sequence[str], study: Study, title: s
                       summaries=tuple(summary_digest(one.model_dump()) for one in each),
                       scales=schema.pooled_scales([one.moments for one in each]), noisy_counts=bool(noisy),
                       noisy_sites=noisy, validation_sizes=() if {*validation} == {None} else validation,
-                      persons=tuple(one.persons for one in each if one.persons), left_out=left_out)
+                      persons=tuple(one.persons for one in each if one.persons), left_out=left_out,
+                      # Where it makes no difference, the spec stays the one that sites have approved.
+                      assumes_second_label=len(schema.labels) != 2 or schema.favourable_index == 1)
 
 
 def simulated(tables: Mapping[str, SiteTable], schema: Schema) -> arrays.Arrays:

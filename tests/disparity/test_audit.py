@@ -56,7 +56,7 @@ def test_more_answers_than_two_are_one_against_the_others():
     rows = frame(y=["low", "mid", "high", "mid"] * 100, p=["low", "low", "high", "mid"] * 100)
     told = audit(rows, **COLUMNS, favourable="high")
     assert told.labels == ("not high", "high") and told.counts.sum((0, 1)).tolist() == [[300, 0], [0, 100]]
-    with pytest.raises(BadInput, match=r"3 values \('high', 'low', 'mid'\); specify the favourable one"):
+    with pytest.raises(BadInput, match="'high', 'low' and 'mid'.*favourable="):
         audit(rows, **COLUMNS)
 
 

@@ -23,7 +23,8 @@ def rows(outcomes, predictions):
 def counted(frame, favourable=None):
     """Rows, favourable outcomes and favourable predictions."""
     told = fl.audit(frame, outcome="y", prediction="p", group="g", client="c", favourable=favourable)
-    return told.counts.sum(), told.counts[:, :, told.favourable].sum(), told.counts[..., told.favourable].sum()
+    good = told.favourable
+    return told.counts.sum(), told.labelled.counts[:, :, good].sum(), told.counts[..., good].sum()
 
 
 @pytest.mark.slow
@@ -43,10 +44,10 @@ def test_matched_or_refused_with_both_spellings(seed):
 
 
 @pytest.mark.parametrize("no, yes, unknown", [("0", "1", "n/k"), ("0", "1", "-"), (0, 1, "pending"), ("0", "1", " "),
-                                              ("no", "yes", "Unknown"), ("no", "yes", "?")])
-def test_outcomes_that_are_not_known_are_left_out_and_counted(no, yes, unknown):
-    with pytest.warns(UserWarning, match="2 of 40 rows have an unknown value, as in {'y': "):
-        assert counted(rows([unknown] * 2 + [yes] * 28 + [no] * 10, [0, 1] * 20)) == (38, 28, 19)
+                                              ("no", "yes", "Unknown"), ("no", "yes", "?"), ("no", "yes", None)])
+def test_outcomes_that_are_not_known_count_only_for_selection_rates(no, yes, unknown):
+    with pytest.warns(UserWarning, match="2 of 40 rows have no true label"):
+        assert counted(rows([unknown] * 2 + [yes] * 28 + [no] * 10, [0, 1] * 20)) == (40, 28, 20)
 
 
 def test_classes_that_only_one_column_has():

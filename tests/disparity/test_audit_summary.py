@@ -171,6 +171,13 @@ def test_small_numbers_over_everybody():
     assert "is the outcome for" not in text and table(text, 2)[1][2:] == [HIDDEN] * 3
 
 
+@pytest.mark.parametrize("small", [[[4, 2], [2, 2]], [[30, 0], [30, 1]]], ids=["beside the finding", "leading"])
+def test_a_small_group_does_not_hide_the_gap_between_large_ones(small):
+    text = page(made([[*client, small] for client in (BIG[0], BIG[0])], groups=("f", "m", "x")))
+    assert "20.0 points less often than m" in text and "+20.0 points at most (m − f), among the groups shown" in text
+    assert table(text)[-1][3].startswith(HIDDEN) and " of x " not in text and "− x" not in text
+
+
 def test_corners_of_the_picture_are_of_tens():
     counts = np.array(BIG) + np.random.default_rng(0).integers(0, 40, (3, 2, 2, 2))
     corners = re.findall(r"<polyline points='([^']+)'", page(made(counts)))

@@ -7,6 +7,7 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...core.data.favourable import ask_for_favourable
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Block, Cohort, Interrupted, PartState, RunState, Stop, Tamper, TrainResult, UpdateLayout, View
@@ -137,8 +138,7 @@ class OnlineForest(Local):
                           "name a column with two values in the task, or set local to 'sgd'", "task")
         if data.favourable is None:
             yield Problem("local = OnlineForest compares the groups' rates of favourable predictions, but task = "
-                          f"{task} has no favourable label", "set the task's favourable label, or set local to 'sgd'",
-                          "task")
+                          f"{task} has no favourable label", ask_for_favourable(data.labels), "task")
 
     def remarks(self, plan: Plan) -> Iterator[str]:
         if (rounds := plan.experiment.rounds) != self.stretches:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Literal
 import torch
 from pydantic import Field
 
+from ...core.data.favourable import ask_for_favourable
 from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
@@ -56,7 +57,7 @@ class FairWeights(Fairness):
                           "compare one group with all others, or choose another method", "task")
         if data.favourable is None:
             yield Problem(f"fairness = FairWeights needs a favourable label, but task = {task} has none",
-                          "set it in the task, or choose another method", "task")
+                          f"{ask_for_favourable(data.labels)}, or choose another method", "task")
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield Message(message_kinds(self)[0], content="counts of predictions by group and label")

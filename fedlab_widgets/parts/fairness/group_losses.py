@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import torch
 from torch import Tensor
 
+from ...core.data.favourable import ask_for_favourable
 from ...core.spec.part import Part
 from ...core.spec.problem import Problem
 from ...core.world import World
@@ -55,4 +56,4 @@ def problems_with_groups(part: Part, plan: Plan, favourable: bool = False) -> It
                       "compare the favourable label with all others, or use fairness = ParityPrices", "task")
     elif data.favourable is None:
         yield Problem(f"{who} needs a favourable label, but task = {task} has none",
-                      "set it in the task (favourable=…), or use fairness = ParityPrices", "task")
+                      f"{ask_for_favourable(data.labels)}, or use fairness = ParityPrices", "task")

@@ -9,6 +9,7 @@ from typing import Any
 
 import numpy as np
 
+from ...core.data.favourable import evident_favourable
 from ...core.data.targets import MOST_LABELS, is_continuous
 from ...core.errors import BadInput
 from ...core.identifiers import clean, match
@@ -129,10 +130,10 @@ def named_classes(favourable: Any, positive: Any, labels: tuple[str, ...]) -> di
     fields = {"favourable": class_index("favourable", favourable, labels),
               "positive": class_index("positive", positive, labels)}
     if len(labels) == 2:   # with more classes, naming a favourable one must not replace the macro average
-        if positive is None:
-            fields["positive"] = fields["favourable"]
         if favourable is None:
-            fields["favourable"] = 1
+            fields["favourable"] = evident_favourable(labels)
+        if positive is None and (favourable is not None or fields["favourable"] == 0):   # else None means the second
+            fields["positive"] = fields["favourable"]
     return fields
 
 

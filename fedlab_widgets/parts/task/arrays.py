@@ -371,7 +371,14 @@ def same_data(task: Any, fingerprint: str) -> bool:
 
 
 def kept_like(task: Any, other: Any) -> Any:
-    """The task, but keeping its samples and features where another does, so that the two can be compared."""
+    """The task, but keeping its samples and features where another does, so that the two can be compared.
+
+    Up to 0.9, the second of two classes was assumed. It gives way if the other task names it, or compares no groups.
+    """
+    if isinstance(task, Supervised) and isinstance(other, Supervised) and len(task.labels) == 2:
+        is_same = (other.favourable, other.positive) == (1, 1) or other.favourable is None and len(other.groups) < 2
+        if is_same and (task.favourable, task.positive) == (1, None):
+            task = task.model_copy(update={"favourable": other.favourable, "positive": other.positive})
     if not (isinstance(task, Arrays) and isinstance(other, Arrays)):
         return task
     return task.model_copy(update={name: getattr(other, name) for name in STORAGE})

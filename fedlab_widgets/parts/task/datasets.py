@@ -168,6 +168,8 @@ class Datasets(UserObject, Supervised):
         if not self.shared_split:
             kept += ["shared_split", "own_test_set", "own_hashes", "originals"]
             kept += ["target_mean", "target_std"] if self.target_std and given.target_std else []
+        if given.favourable is None or self.positive is None:   # up to 0.9, the second of two classes was assumed
+            kept += ["favourable", "positive"]
         if not self.stratified:
             kept += ["positive", "unlabelled_sha256"]
         given = given.model_copy(update={name: getattr(self, name) for name in kept})
@@ -237,7 +239,7 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
         test_group: One value per sample of `test`, if `group` is not a field.
         validation_group: Likewise for `validation`.
         client: For a single Dataset: the field that names the client, or one value per sample.
-        favourable: The class that fairness metrics count as positive; by default the second of two.
+        favourable: The class that is good to get, which gaps and mitigations need; by default only 1, True or yes.
         collate_fn: For data without one. By default, sequences are padded with 0 and their targets with -100.
         scale_targets: Train on standardised regression targets; metrics and `run.predict` stay in the target's
             units. By default only if no loss is given and targets exceed 10 in magnitude.

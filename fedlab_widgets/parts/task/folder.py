@@ -100,7 +100,7 @@ def from_folder(
         group: The column of `table` with each image's sensitive attribute.
         table: A file or data frame with one row per image file, which a column names by its path or its unique name.
             By default, the only table in the folder.
-        favourable: The class that fairness metrics count as positive; with groups, by default the second of two.
+        favourable: The class that is good to get, which gaps and mitigations need; by default only 1, True or yes.
         split_by_time: As in `from_frame`, with the columns of `table`.
         split_by_id: Likewise, such as the column of the patients.
         scale_targets: As in `from_arrays`.
@@ -165,8 +165,6 @@ def from_folder(
         "memory_only": keep_rows is False,
         "made_by": _call(folder, given, options),
     }
-    if group is None and favourable is None:
-        fields["favourable"] = None
     if rows and not made.task.labels:
         fields["labels"] = tuple(map(str, rows.labels))
     _report(made, found, rows)

@@ -89,7 +89,7 @@ def from_frame(
         frame: One frame, or one per client as a list or as {client name: frame}.
         outcome: The column to predict, or a list of columns with numbers, or with 0 and 1 for several labels. None for
             unlabelled data, which only a clustering can use.
-        favourable: The outcome that fairness metrics count as positive; by default the second of two.
+        favourable: The class that is good to get, which gaps and mitigations need; by default only 1, True or yes.
         sensitive: The column with the sensitive attribute, whose groups are compared.
         client: The column that assigns each row to a client. It is not a feature.
         exclude: Further columns that are not features.

@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from ...core.advice import advice
+from ...core.data.favourable import NO, YES
 from ...core.data.targets import is_continuous
 from ...core.errors import BadInput
 from ...core.identifiers import NUMBER, alike, match
 from ...core.text import listed
-from ...disparity.names import NO, YES
 from ...disparity.pid import MOST_GROUPS
 from ...readers import splits
 from ...readers.samples.leaks import column_signs, has_windows, leak_note

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from ...core.data.favourable import evident_favourable
 from ...core.errors import BadInput
 from ...core.spec.spec_text import non_default_fields
 from ...core.text import listed
@@ -137,7 +138,7 @@ def _require_declarable(task: Arrays, stored: Mapping[str, Any]) -> None:
 def _outcome_fields(task: Arrays) -> dict[str, Any]:
     if task.kind == "regression":
         return {"outcome_scale": rounded(*task.target_mean, *task.target_std) if task.target_std else (0, 1)}
-    is_default = task.favourable is None or (task.favourable, len(task.labels)) == (1, 2)
+    is_default = task.favourable in (None, evident_favourable(task.labels))
     return {"labels": task.labels, "favourable": None if is_default else task.labels[task.favourable or 0]}
 
 

@@ -11,6 +11,7 @@ import torch
 from pydantic import Field, NonNegativeInt
 
 from ...core.data.client_data import Data, Shards
+from ...core.data.favourable import unnamed_class
 from ...core.data.metrics import Metric
 from ...core.data.persons import NO_IDS
 from ...core.data.public_sizes import Sizes, training_size
@@ -70,6 +71,8 @@ class SiteTables(Classification):
         (), title="absent sites", json_schema_extra=OMIT_DEFAULT, description="admitted sites that never replied")
     server_parts: tuple[str, ...] = Field((), title="server parts", json_schema_extra=OMIT_DEFAULT,
                                           description="for the sites, the names of custom parts that the server runs")
+    assumes_second_label: bool = Field(True, title="assumes second label", json_schema_extra=OMIT_DEFAULT, description=(
+        "whether the second of two labels is favourable and positive unless the schema names another, as up to 0.9"))
 
     @property
     def has_noisy_counts(self) -> bool:
@@ -119,7 +122,7 @@ class SiteTables(Classification):
 
     @property
     def favourable(self) -> int | None:
-        return self.table.favourable_index if self.table else None
+        return self.stand_in().favourable
 
     def _sizes(self, in_persons: bool = False) -> Sizes:
         if self.table is None:
@@ -167,8 +170,11 @@ class SiteTables(Classification):
         """A task of the same form with a few random samples, on which the model is built and tried."""
         if self.table is None:
             return StandIn(of=self)
-        return StandIn(of=self, labels=self.labels, groups=self.table.groups, clients=self.clients,
-                       **self.table.task_fields())
+        schema = self.table
+        if self.assumes_second_label and len(self.labels) == 2:
+            schema = schema.model_copy(update={name: getattr(schema, name) or self.labels[1]
+                                               for name in ("favourable", "positive")})
+        return StandIn(of=self, labels=self.labels, groups=schema.groups, clients=self.clients, **schema.task_fields())
 
     def placed(self, world: World) -> World:
         """The world of the stand-in, with the sites' true sizes and without samples."""
@@ -181,6 +187,7 @@ class SiteTables(Classification):
 
     def problems_with_data(self, plan: Any) -> Iterable[str]:
         yield from super().problems_with_data(plan)
+        yield from unnamed_class(self.scoring(plan.world.data), plan.world.data)
         yield from self.noise_problems(plan.experiment)
 
     def noise_problems(self, e: Any) -> Iterable[Problem]:

@@ -14,6 +14,7 @@ from pydantic import Field
 from torch import Tensor, nn
 
 from ...core.data.client_data import Data
+from ...core.data.favourable import unnamed_class
 from ...core.data.metrics import Metric, named
 from ...core.data.model_io import main_output
 from ...core.data.targets import IGNORE, AllTokens, elementwise, widened
@@ -171,6 +172,10 @@ class Supervised(Classification):
                           'or cluster the samples with fl.recipe("k-means").changed(task=..., partition="iid")',
                           "task net")
         yield from incompatibilities(e, self.kind)
+
+    def problems_with_data(self, plan: Any) -> Iterable[str]:
+        yield from super().problems_with_data(plan)
+        yield from unnamed_class(self.scoring(plan.world.data), plan.world.data)
 
     @property
     def _client_names(self) -> tuple[str, ...]:

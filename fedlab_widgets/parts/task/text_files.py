@@ -25,6 +25,7 @@ from ...readers.text.text_records import Reading, records_of
 from ...readers.text.text_report import TextReport
 from ...readers.text.text_samples import data_of, token_samples
 from ...stored import earlier_texts
+from .array_fields import named_classes
 from .language import TextTask
 from .text_table import Tokenised, tokenised
 from .texts import CONTEXT, LONGEST
@@ -64,6 +65,8 @@ class TextFiles(TextTask):
     client_column: str = Field("", max_length=200,
                                description="column of the clients; empty means client, or the subfolders or files")
     group_column: str = Field("", max_length=200, description="column of the sensitive attribute, if any")
+    favourable_label: str | None = Field("", max_length=200, json_schema_extra=OMIT_DEFAULT, description=(
+        "the label that is good to get; by default only 1, True or yes, and for None the second of two, as up to 0.9"))
     column_names: str = Field("", max_length=1000,
                               description="for tables without a header: the column names, separated by commas")
     end_token: bool = Field(False, description="append the end-of-text token to each plain text")
@@ -122,9 +125,11 @@ class TextFiles(TextTask):
     def load(self) -> Data:
         rows, names, _, report = self._tokenised()
         labels = names.get("labels", ())
+        favourable = named_classes(self.favourable_label or None, None, labels)["favourable"]
+        if self.favourable_label is None and len(labels) == 2:
+            favourable = 1
         return data_of(rows, self.tokenizer, report.warnings, labels=labels, groups=names.get("group", ("all",)),
-                       client_names=meaningful_names(names.get("client", ())),
-                       favourable=1 if len(labels) == 2 else None,
+                       client_names=meaningful_names(names.get("client", ())), favourable=favourable,
                        validation=self.validation, stratified=self.stratified)
 
     def _tokenised(self) -> Tokenised:

@@ -22,6 +22,7 @@ from pydantic import (
     model_validator,
 )
 
+from ...core.data.favourable import evident_favourable
 from ...core.data.metrics import BINARY, FROM_COUNTS, FROM_SUMS, default_metrics, named
 from ...core.errors import BadInput
 from ...core.identifiers import spell
@@ -76,12 +77,12 @@ class Schema(Spec):
             any further value, unless you list "(other)", which then stands for all of them.
         sensitive: The column of the groups to compare. It is a feature only if `categories` lists it too.
         groups: Its values.
-        favourable: The label that is good to get. By default, the second of two.
+        favourable: The label that is good to get, which gaps and mitigations need. By default only 1, True or yes.
         test: The expected fraction of its samples that each site sets aside for the test metrics.
         validation: The expected fraction of the rest that it sets aside for the metrics by site and group.
         metrics: What to record, the primary metric first: accuracy, balanced_accuracy, recall, precision, f1 or auc;
             for regression rmse, mse, mae or r2. Like `positive`, they can change without the sites joining again.
-        positive: The label that recall, precision and F1 score. By default, the second of two.
+        positive: The label that recall, precision and F1 score. Of two labels, by default `favourable`.
         id: The column that names each row's person. A person's rows are held out together, DP-SGD can protect them
             together with `unit="person"`, and a site's budget is then per person. It is no feature, and never leaves.
             IDs that differ only in case, separators or leading zeros are one person.
@@ -181,6 +182,8 @@ class Schema(Spec):
                                   "metrics": self.metrics or default_metrics(self.kind, 0)}
         if self.positive is not None:
             fields["positive"] = self.labels.index(self.positive)
+        elif len(self.labels) == 2 and self.favourable_index == 0:
+            fields["positive"] = 0
         return fields | self.scale_fields()
 
     def scale_fields(self) -> dict[str, Any]:
@@ -207,7 +210,7 @@ class Schema(Spec):
     def favourable_index(self) -> int | None:
         if self.favourable is not None:
             return self.labels.index(self.favourable)
-        return 1 if len(self.labels) == 2 else None
+        return evident_favourable(self.labels)
 
     def pooled_scales(self, sites: Sequence[Mapping[str, Moments]]) -> tuple[Scale, ...]:
         """The scales of the `unscaled` columns over all sites."""

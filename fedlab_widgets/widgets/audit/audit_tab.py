@@ -4,22 +4,24 @@ from __future__ import annotations
 
 import html
 import threading
+from dataclasses import replace
 from pathlib import Path
 
 import ipywidgets as w
 import numpy as np
 
+from ...core.data.favourable import NO, YES, evident_favourable
 from ...core.errors import BadInput
 from ...core.identifiers import matcher
 from ...disparity.audit import Audit, audit
-from ...disparity.names import NO, YES, capital
 from ...disparity.reading_html import finding
 from ...disparity.rows_to_audit import rows_to_audit
+from ...readers.report import as_sentence
 from ...readers.shipped import read_adult
 from ..data import guess_columns
 from ..data.data_html import LOOK
 from ..data.data_texts import HERE, WORDS
-from ..data.file_chooser import FileChooser, Status, choice, chosen, offer
+from ..data.file_chooser import FileChooser, Status, choice, chosen, offer, offer_labels
 from ..disparity.slice_finder import SliceFinder
 from ..disparity.what_if import WhatIf
 from ..kit.closing import close_all
@@ -38,6 +40,7 @@ SAID = "<p>The predictions are in <b>{prediction}</b>; the true labels are in <b
 ABOUT = ("Audit the predictions of any model for group fairness. The table needs one row per person. Nothing is "
          "trained.")
 ALONE = "Without true labels, only selection rates are compared, not accuracy or error rates."
+FADED = "<style>.fl-audit-outdated{opacity:.4}</style>"
 SLOW = "Computing the null range, which takes a moment with three or more groups …"
 EXAMPLE = ("Example: 2,000 test samples of Adult (1994 US census), with predictions from a logistic regression on the "
            "training set. The five sites are synthetic: sites 1 and 2 have mostly women. Press Run the audit.")
@@ -72,12 +75,14 @@ class AuditTab(w.VBox):
         self.status = Status(layout=w.Layout(flex="1 1 0", min_width="0"))
         self.result = w.VBox(layout=w.Layout(width="100%", margin="12px 0 0"))
         self.summary = Summary(out)
+        for control in {*self.controls.values(), *self.groups.columns, *self.groups.ranges}:
+            control.observe(lambda _: self._fade(True), "value")
         rows = [self.groups if role == "group" else explained(self.controls[role], WORDS[word], name=word).add_class(
             "fl-field") for role, (_, word) in ROLES.items()]
         press = w.HBox([explained(self.button, WORDS["audit"], name="audit"), self.status],
                        layout=w.Layout(align_items="center", grid_gap="12px"))
         self.below = w.VBox([*rows, self.said, press], layout=w.Layout(width="auto", display="none"))
-        about = w.HTML(f"{LOOK}<p>{ABOUT} <b>{HERE}</b></p>", layout=wide)
+        about = w.HTML(f"{LOOK}{FADED}<p>{ABOUT} <b>{HERE}</b></p>", layout=wide)
         example = explained(self.example, WORDS["the example"], name="the example")
         form = w.VBox([about, example, self.chooser, self.below, Names()], layout=wide)
         form.add_class("fl-form").add_class("fl-your-file")
@@ -91,14 +96,18 @@ class AuditTab(w.VBox):
         if table is None:
             raise BadInput("no table is loaded; choose a file, or try the example")
         good = roles.pop("favourable")
-        roles["group"], bins = self.groups.chosen()
         if roles["prediction"] is None:
             raise BadInput("no prediction column is selected; choose it above")
+        roles["group"], bins = self.groups.chosen()
         groups = roles["group"] if isinstance(roles["group"], list) else [roles["group"]]
         classes = [roles["outcome"], roles["prediction"], *(group for group in groups if group not in (bins or ()))]
         used, roles["client"], said = rows_to_audit(table.with_identifiers(classes, roles["client"]), **roles)
         _must_be_labels(table.frame[roles["prediction"]])
+        if good is None:
+            raise BadInput("no favourable label is selected; choose above which label is good to get")
         told = audit(used, **roles, bins=bins, favourable=good, source=name)
+        alone = "" if told.labelled.truth_known else ALONE
+        told = replace(told, notes=tuple(filter(None, (said, *table.notes, *told.notes, alone))))
         if len(told.groups) > 2:
             self.status.say(SLOW)
         panel = WhatIf.of(told)
@@ -106,20 +115,29 @@ class AuditTab(w.VBox):
             self._clear()
             self.audit, self.panel = told, panel
             self.summary.show(told, name)
-            found = w.HTML(finding(panel.reading)).add_class("fl-finding")
+            found = w.HTML(finding(told._with_error_rates(panel.reading))).add_class("fl-finding")
             self.result.children = (found, self.summary, panel, SliceFinder(told.slices_in_steps), *pictures(told))
-        notes = (f"{capital(note)}." for note in (*table.notes, *told.notes))
-        self.status.say(" ".join(filter(None, (said, *notes, ALONE * (not told.truth_known)))))
+            self._fade(False)
+        self.status.say(" ".join(map(as_sentence, told.notes)))
+
+    def _fade(self, outdated: bool) -> None:
+        """A result of other choices stays readable, but cannot be saved."""
+        (self.result.add_class if outdated else self.result.remove_class)("fl-audit-outdated")
+        self.summary.disable(outdated)
+        if outdated and self.audit is not None:
+            self.status.say("The choices have changed. Run the audit again.")
 
     def try_example(self) -> None:
         """A table of predictions from data that come with the lab: about two seconds of work."""
         self.chooser.show(example(), "example")
+        self.controls["favourable"].value = ">50K"
         self.chooser.status.say(EXAMPLE)
 
     def _offer(self, frame, name: str) -> None:
         """Offer the columns of a new table, with guesses of what they are."""
         with self._mutex:
             self._quiet, taken = True, []
+            offer_labels(self.controls["favourable"], ())
             for role in ("prediction", "outcome", "group", "client"):
                 found = guess_columns.guess(frame, role, tuple(taken))
                 if role == "group":
@@ -154,10 +172,12 @@ class AuditTab(w.VBox):
                 if None not in named.values() else ""
             values: list = []
             for name in (name for name in named.values() if name is not None):
-                find = matcher(map(str, values))
-                values += [value for value in guess_columns.outcomes(table, name) if find(value) is None]
-            box.options = [(str(v), v) for v in values]
-            box.value = before if before in values else values[guess_columns.favourable(values)] if values else None
+                find, own = matcher(map(str, values)), guess_columns.outcomes(table, name)
+                if None in (evident_favourable(values), evident_favourable(own)):   # else both say no and yes
+                    values += [value for value in own if find(value) is None]
+            offer_labels(box, values)
+            if before in values:
+                box.value = before
 
 
 def _alike(one, other) -> bool:

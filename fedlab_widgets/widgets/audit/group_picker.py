@@ -55,21 +55,22 @@ class Groups(w.VBox):
         super().__init__([row for pair in zip(self._columns, self._ranges, strict=True) for row in pair], layout=layout)
 
     def offer(self, frame: pd.DataFrame, found) -> None:
-        """Offer the columns of a new table; `found` is chosen, else the last."""
+        """Offer the columns of a new table; `found` is chosen, if any."""
         self.frame = None
         for box in self.ranges:
             box.value = RANGES
         for i, column in enumerate(self.columns):
-            offer(column, frame.columns, None if i else found, none=i > 0)
+            offer(column, frame.columns, None if i else found, none=True, called="none" if i else "choose a column")
         self.frame = frame
         self._follow()
 
     def chosen(self) -> tuple[object, dict | None]:
         """The column, or a list of those that are crossed, and {column: ranges} or None, as `audit` takes them.
 
-        Raises BadInput for ranges that are no numbers.
+        Raises BadInput without a column, and for ranges that are no numbers.
         """
-        held = self._held()
+        if not (held := self._held()):
+            raise BadInput("no sensitive attribute is selected; choose it above")
         cut = {column: _ranges(box.value, column) for column, box in zip(held, self.ranges, strict=False)
                if many_numbers(self.frame[column])}
         return (held if len(held) > 1 else held[0]), cut or None

@@ -74,15 +74,15 @@ class Summary(w.VBox):
         return path
 
     def _work(self, kind: str) -> None:
-        self._press(True)
+        self.disable(True)
         try:
             self.save(kind)
         finally:
-            self._press(False)
+            self.disable(False)
 
-    def _press(self, busy: bool) -> None:
+    def disable(self, disabled: bool) -> None:
         for button in self.buttons.values():
-            button.disabled = busy
+            button.disabled = disabled
 
 
 def pictures(source) -> list[Folded]:

@@ -45,7 +45,7 @@ WORDS = {
         "Treat a rating from 1 to 5 both ways."),
     "favourable label": Word(
         "The favourable label is the outcome that benefits a person. Fairness metrics compare how often each group "
-        "receives it. It depends on the application, so check the suggestion.",
+        "receives it. It depends on the application, so you must choose it.",
         "yes for hired, but no for readmitted.",
         "Swap it, and the gap changes sign."),
     "sensitive attribute": Word(

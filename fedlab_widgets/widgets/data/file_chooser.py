@@ -14,6 +14,7 @@ import ipywidgets as w
 import traitlets
 
 from ...core.advice import advising
+from ...core.data.favourable import evident_favourable
 from ...core.errors import BadInput
 from ...readers.tables import client_tables
 from ...readers.tables.client_tables import Source, Sources
@@ -59,6 +60,12 @@ def offer(control: w.Dropdown, columns, found, none: bool, called: str = "none")
     called: what choosing none is called."""
     control.options = [*([(called, NOTHING)] if none else []), *((str(c), c) for c in columns)]
     control.value = found if found is not None else NOTHING if none else columns[-1]
+
+
+def offer_labels(control: w.Dropdown, labels: Sequence[Any]) -> None:
+    """Ask for the favourable label, unless it is evident."""
+    evident = evident_favourable(labels)
+    offer(control, labels, None if evident is None else labels[evident], none=True, called="Choose…")
 
 
 def offer_splits(control: w.Dropdown, columns: Sequence[Any]) -> None:

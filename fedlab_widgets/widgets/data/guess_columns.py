@@ -23,8 +23,6 @@ NAMES = {   # words that names of columns are made of
                "state", "city", "company", "office", "ward", "district", "university", "user", "subject"}}
 USERS = {"user", "customer", "visitor", "member"}
 ITEMS = {"item", "product", "movie", "book", "song", "article", "page"}
-GOOD = {"yes", "y", "true", "1", "good", "approved", "accepted", "granted", "hired", "admitted", "passed", "pass",
-        "favourable", "positive", ">50k", "high"}
 
 
 def guess(frame: pd.DataFrame, role: str, taken: tuple = ()) -> object | None:
@@ -52,11 +50,6 @@ def task_kind(frame: pd.DataFrame, name: object) -> str:
     """Regression for a numeric outcome with too many values to be classes, else classification."""
     numeric = frame[name].dtype.kind in "iuf"
     return "regression" if numeric and _different(frame[name]) > MOST_LABELS else "classification"
-
-
-def favourable(values) -> int:
-    """The place of the value that is probably good to get: one that says so, else the last."""
-    return next((i for i, v in enumerate(values) if str(v).strip().lower() in GOOD), len(values) - 1)
 
 
 def outcomes(table: Table, name) -> list:

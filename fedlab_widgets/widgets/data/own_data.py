@@ -28,7 +28,7 @@ from ..kit.style import Names
 from . import data_html, guess_columns, text_table
 from .data_html import LOOK
 from .data_texts import HERE, WORDS
-from .file_chooser import FileChooser, Status, choice, chosen, offer, offer_splits
+from .file_chooser import FileChooser, Status, choice, chosen, offer, offer_labels, offer_splits
 from .photo_folder import PhotoFolder, has_photos
 
 OnTask = Callable[[Arrays, Partition | None], None]
@@ -120,8 +120,8 @@ class YourFile(w.VBox):
         with self._mutex:
             if self.chooser.frame is None:
                 raise BadInput("no file is loaded; choose one first")
-            if self.outcome.value is UNCHOSEN:
-                raise BadInput(translate("Choose the target: the column to predict."))
+            if question := self._question():
+                raise BadInput(question)
             table, how, name, keep = self.chooser.table, self._roles(), self.chooser.name, self.keep.value
             frame, files = self.chooser.frame, self.chooser.files
             ranked = self._interactions() if self._ranks else None
@@ -181,8 +181,8 @@ class YourFile(w.VBox):
                                      name=self.chooser.name, keep_rows=self.keep.value)
 
     def _roles(self) -> dict:
-        target = {"kind": "regression"} if self.kind.value == "regression" else {"favourable": self.favourable.value}
-        if not self.favourable.options:   # too many values for classes: the user's choice overrides inference
+        target = {"kind": "regression"} if self.kind.value == "regression" else {"favourable": chosen(self.favourable)}
+        if len(self.favourable.options) < 2:   # too many values for classes: the user's choice overrides inference
             target["kind"] = self.kind.value
         files = self.chooser.table.client   # unless it is excluded, it names the clients
         unused = [files] if files is not None and chosen(self.client) is None else []
@@ -245,8 +245,7 @@ class YourFile(w.VBox):
         if (outcome := chosen(self.outcome)) not in (None, UNCHOSEN):
             values = guess_columns.outcomes(self.chooser.table, outcome)
             self.kind.value = guess_columns.task_kind(self.chooser.frame, outcome)
-        self.favourable.options = [(str(v), v) for v in values]
-        self.favourable.value = values[guess_columns.favourable(values)] if values else None
+        offer_labels(self.favourable, values)
 
     def _follow(self) -> None:
         """The counts and warnings for what is chosen, or why it cannot be."""
@@ -261,18 +260,27 @@ class YourFile(w.VBox):
             ("Item column", "User column") if self._ranks else ("Target", "Client column"))
         self.plan = None
         self.status.guarded(self._plan)
-        self.button.disabled = self.plan is None
+        self.button.disabled = self.plan is None or bool(self._question())
         self.counts.value = self._counts() if self.plan is not None else ""
+
+    def _question(self) -> str:
+        """What the user must still choose, if anything."""
+        if self.outcome.value is UNCHOSEN:
+            return translate("Choose the target: the column to predict.")
+        compares = self.kind.value in ("classification", "texts") and chosen(self.sensitive) is not None
+        if compares and len(self.favourable.options) > 2 and chosen(self.favourable) is None:
+            return translate("Choose the favourable label: the class that is good to get.")
+        return ""
 
     def _plan(self) -> None:
         if self.outcome.value is UNCHOSEN:
-            self.status.say(translate("Choose the target: the column to predict."))
+            self.status.say(self._question())
             return
         if self._classifies_texts:
             self.plan = text_table.described(self.chooser.frame, self.text.value, chosen(self.outcome))
         else:
             self.plan = self._interactions() if self._ranks else plan(self.chooser.table, **self._roles())
-        self.status.say("")
+        self.status.say(self._question())
 
     def _counts(self) -> str:
         if self._classifies_texts:

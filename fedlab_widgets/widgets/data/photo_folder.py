@@ -25,7 +25,8 @@ from ...readers.splits import some
 from ..kit.explain import explained
 from ..state.settings.screen_advice import ON_SCREEN
 from .data_texts import WORDS
-from .file_chooser import choice, chosen, offer, offer_splits
+from .file_chooser import choice, chosen, offer, offer_labels, offer_splits
+from .guess_columns import outcomes
 
 
 def has_photos(path: Path) -> bool:
@@ -55,11 +56,21 @@ class PhotoFolder:
         offer(self.sensitive, columns, None, none=True)
         offer(self.client, columns, None, none=True)
         offer_splits(self.split, columns)
-        named = {"target": self.target, "sensitive attribute": self.sensitive, "client": self.client}
+        self.favourable = choice("Favourable label", wide)
+        self._offer_labels()
+        self.target.observe(self._offer_labels, "value")
+        named = {"target": self.target, "favourable label": self.favourable}
+        named |= {"sensitive attribute": self.sensitive, "client": self.client}
         self.rows: list[w.Widget] = []
         for name, control in (named | {"test split": self.split}).items() if columns else ():
             control.observe(lambda _: on_edit(), "value")
             self.rows.append(explained(control, WORDS[name], name=name).add_class("fl-field"))
+
+    def _offer_labels(self, _: Any = None) -> None:
+        if self._table and (target := chosen(self.target)) is not None:
+            offer_labels(self.favourable, outcomes(self._table.table, target))
+        else:
+            offer_labels(self.favourable, self._plain.labels if self._plain else ())
 
     @property
     def about(self) -> str:
@@ -78,6 +89,8 @@ class PhotoFolder:
     @property
     def _choices(self) -> dict[str, Any]:
         columns = {"label": chosen(self.target), "group": chosen(self.sensitive), "client": chosen(self.client)}
+        if columns["group"] is not None:
+            columns["favourable"] = chosen(self.favourable)
         return {argument: name for argument, name in columns.items() if name is not None} | dict(self.split.value)
 
     def _about_folders(self) -> list[str]:

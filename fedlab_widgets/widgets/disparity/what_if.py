@@ -256,12 +256,13 @@ class WhatIf(w.VBox):
 
     def _widest(self) -> float:
         """Bits of the longest bar to be met, at the end of a slider: on one scale, what stays is seen to stay."""
-        n, ends = len(self.frozen.counts), [self.frozen]
+        judged = self.frozen.under(self.criterion.value)
+        n, ends = len(judged.counts), [judged]
         if (NAMES[MASKED], MASKED) in self.choice.options:
-            ends.append(self.frozen.split(Masked(clients=max(n, 2), lam=1.0), self.seed))
+            ends.append(judged.split(Masked(clients=max(n, 2), lam=1.0), self.seed))
         if len(self.frozen.groups) == 2:
-            ends.append(self.frozen.split(ByGroup(clients=n, skew=0.9), self.seed))
-        found = (end.under(self.criterion.value).decomposition for end in ends)
+            ends.append(judged.split(ByGroup(clients=n, skew=0.9), self.seed))
+        found = (end.decomposition for end in ends)
         return max(d.unique + d.redundant + d.masked for d in found)
 
 

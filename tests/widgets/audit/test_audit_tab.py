@@ -46,6 +46,37 @@ def test_columns_are_guessed_and_read(tab):
     assert tab.panel.reading.gap.points == pytest.approx(37.5) and tab.panel.reading.gap.first.group == "f"
 
 
+def test_the_tab_asks_for_the_group_and_the_favourable_label_and_fades_an_old_result(tab):
+    tab.chooser.show(TABLE.rename(columns={"sex": "who"}).replace({"yes": "healthy", "no": "ill"}), "loans.csv")
+    for role, value, asked in (("group", "who", "sensitive attribute"), ("favourable", "healthy", "favourable label")):
+        with pytest.raises(fl.BadInput, match=f"no {asked} is selected"):
+            tab.read()
+        tab.controls[role].value = value
+    tab.read()
+    assert tab.audit.reading.gap.first.group == "m" and not tab.summary.buttons["html"].disabled
+    tab.controls["group"].value = "site"
+    assert tab.summary.buttons["html"].disabled and "fl-audit-outdated" in tab.result._dom_classes
+    tab.read()
+    assert not tab.summary.buttons["html"].disabled and not tab.result._dom_classes
+
+
+def test_rows_without_a_true_label_count_for_selection_rates_also_in_the_summary(tab, tmp_path):
+    """As at a bank, which learns of repayment mostly where it has granted the loan."""
+    table = pd.concat([TABLE] * 10, ignore_index=True)
+    table.loc[(table.prediction == "no") & (table.index >= 240), "repaid"] = None
+    tab.chooser.show(table, "loans.csv")
+    with pytest.warns(UserWarning, match="245 of 800"):
+        tab.read()
+    assert [rate.rate for rate in tab.panel.reading.rates] == [0.375, 0.75]
+    recall = (table.prediction == "yes")[table.repaid == "yes"].groupby(table.sex).mean()
+    tab.panel.criterion.value = "opportunity"
+    assert [rate.rate for rate in tab.panel.reading.rates] == pytest.approx(recall.tolist())
+    assert tab.audit.under("odds").under("parity") is tab.audit and fl.limits(tab.audit).accuracy > 0.5
+    saved = html.unescape(tab.audit.save(tmp_path / "a.html").read_text())
+    for said in (text(tab.status).strip(), tab.audit.reading.verdict, "37.5%", "75.0%", f"{recall['f']:.1%}"):
+        assert said in saved
+
+
 def test_a_decision_is_not_taken_for_the_truth(tab):
     """Of a bank's own table nobody can tell which column its model decides: swapped, the roles acquit the bank."""
     bank = TABLE.rename(columns={"prediction": "loan_granted"})[["site", "sex", "loan_granted", "repaid"]]
@@ -91,7 +122,7 @@ def test_rows_with_gaps_are_left_out_and_counted(tab):
     table["comment"] = None   # gaps in other columns do not matter
     tab.chooser.show(table, "loans.csv")
     tab.read()
-    assert "2 of 80 rows have a missing value" in text(tab.status)
+    assert "2 of 80 rows lack" in text(tab.status)
     assert tab.panel.frozen.counts.sum() == 78
 
 

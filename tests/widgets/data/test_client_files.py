@@ -54,8 +54,9 @@ def test_codes_keep_their_spelling_in_both_panels():
     panel, tab = YourFile(lambda task, partition: None), AuditTab()
     upload(panel.chooser, files)
     upload(tab.chooser, files)
+    tab.controls["favourable"].value = "1"
     tab.read()
     panel.outcome.value = "outcome"
     assert panel.plan.report.clients == tab.audit.clients == ("1.1", "1.10", "02")
-    assert [label for label, _ in tab.controls["favourable"].options] == ["0", "1", "n/k"]
-    assert tab.audit.counts[:, :, 1].sum() == 24 and "1 of 61 rows have an unknown value" in tab.status.value
+    assert [label for label, _ in tab.controls["favourable"].options] == ["Choose…", "0", "1", "n/k"]
+    assert tab.audit.labelled.counts[:, :, 1].sum() == 24 and "1 of 61 rows have no true label" in tab.status.value

@@ -143,7 +143,7 @@ def test_choices_that_cannot_be_are_said_in_place(panel, used):
     panel.outcome.value = "note"
     assert panel.button.disabled and "'note' has 60 distinct values" in text(panel.status)
     panel.outcome.value = "sex"
-    assert panel.favourable.options == (("f", "f"), ("m", "m"))
+    assert panel.favourable.options[1:] == (("f", "f"), ("m", "m")) and panel.favourable.label == "Choose…"
     assert "sensitive = 'sex' is also the outcome" in text(panel.status)
     panel.sensitive.value = NOTHING
     assert "not evaluate group fairness" in text(panel.counts) and not panel.button.disabled

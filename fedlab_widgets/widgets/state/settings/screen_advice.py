@@ -26,6 +26,7 @@ ON_SCREEN: Wordings = {
     "exclude": "tick {columns} under Exclude",
     "include": "untick {columns} under Exclude",
     "texts": "set Task to Text classification",
+    "favourable": "choose it as the Favourable label under “Your file…” in the Dataset menu",
     "kind": "set Task to Regression",
     "test": "load a folder with a file of training samples and one of test samples, named train and test",
     "join": "Merge the tables into one file, or leave that table out",
