@@ -73,7 +73,8 @@ def run(what: Annotated[str, typer.Argument(metavar="[RECIPE, SPEC.json or TABLE
         one_by_one: Single = False, workers: Workers = None, chunk: Chunk = None, cluster: Cluster = None,
         outcome: Column("For a table: the target column.") = None,
         client: Column("For a table: the column that identifies clients.") = None,
-        sensitive: Column("For a table: the sensitive attribute.") = None,
+        sensitive: Annotated[list[str] | None, typer.Option(metavar="COLUMN", show_default=False, help=(
+            "For a table: the sensitive attribute; repeat it for intersectional groups."))] = None,
         exclude: Annotated[list[str] | None, typer.Option(metavar="COLUMN", show_default=False,
                                                           help="A column to leave out; repeatable.")] = None,
         include: Annotated[list[str] | None, typer.Option(metavar="COLUMN", show_default=False,
@@ -83,7 +84,8 @@ def run(what: Annotated[str, typer.Argument(metavar="[RECIPE, SPEC.json or TABLE
     """Run a recipe, a spec file or your own table, save the run folder and print the results."""
     from ..runs.run import run as go
 
-    roles = {"outcome": outcome, "client": client, "sensitive": sensitive, "exclude": exclude or None,
+    groups = sensitive[0] if sensitive and len(sensitive) == 1 else sensitive or None
+    roles = {"outcome": outcome, "client": client, "sensitive": groups, "exclude": exclude or None,
              "include": include or None, "kind": kind}
     experiment = read(what, sets or [], rounds, {role: name for role, name in roles.items() if name is not None})
     console().print(f"{experiment.name}: {experiment.forecast(device)}", soft_wrap=True)

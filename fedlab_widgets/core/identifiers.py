@@ -119,6 +119,37 @@ def identifiers(column: pd.Series, merge: bool = False) -> pd.Series:
     return pd.Series(pd.Categorical.from_codes(codes, categories, ordered=True), column.index, name=column.name)
 
 
+class Crossed(tuple):
+    """The names of several columns whose combinations are the groups."""
+
+    def __str__(self) -> str:
+        return ", ".join(map(str, self))
+
+
+def columns_in(role: Any) -> tuple[Any, ...]:
+    """The columns behind a role: several if they are `Crossed`, else itself."""
+    return role if isinstance(role, Crossed) else (role,)
+
+
+def combinations(columns: Iterable[Any]) -> pd.Series:
+    """An ordered categorical of the combinations that occur. It is missing where any of the columns is.
+
+    >>> combinations([["m", "f", "f"], [2, 1, None]]).tolist()
+    ['m, 2', 'f, 1', nan]
+    """
+    import pandas as pd
+
+    each = [identifiers(pd.Series(column), merge=True).astype("category") for column in columns]
+    codes = np.column_stack([column.cat.codes for column in each])
+    known, places = (codes >= 0).all(1), np.full(len(codes), -1)
+    found, places[known] = np.unique(codes[known], axis=0, return_inverse=True)
+    values = [[spell(column.cat.categories[i]) for column, i in zip(each, row, strict=True)] for row in found]
+    names = [", ".join(some) for some in values]
+    if len(set(names)) < len(names):   # "a, b" with "c" would read like "a" with "b, c"
+        names = [", ".join(map(repr, some)) for some in values]
+    return pd.Series(pd.Categorical.from_codes(places, pd.Index(names, dtype=object), ordered=True), each[0].index)
+
+
 def alike(column: Any, names: Iterable[Any], most: int = 3) -> Iterator[str]:
     """Warnings about distinct values that may be meant as one, such as "Bern" and "bern"."""
     seen: dict[str, str] = {}

@@ -324,7 +324,7 @@ class World:
         """The same for samples with the labels `y` and the groups `group`."""
         for f, message in zip(self.fairness, told.split([f.tells(self) for f in self.fairness], dim=1), strict=True):
             if implements(f, "rows"):
-                share = share * f.rows(self, y, group, message)
+                share = share * f.rows(self, y, group.clamp(min=0), message).where(group >= 0, 1)
         return share
 
     def of_kind(self, kind: int) -> tuple[World, slice | Tensor]:
@@ -446,7 +446,7 @@ class World:
     def penalty(self, y: Tensor, share: Tensor, beside: Beside, outputs: Tensor) -> Tensor:
         """The penalty [C] that fairness parts add to each client's mean loss, given its outputs [C, B, K]."""
         told = beside.told.split([f.tells(self) for f in self.fairness], dim=1)
-        return sum((f.penalty(self, outputs, y, beside.group, share, its)
+        return sum((f.penalty(self, outputs, y, beside.group.clamp(min=0), share * (beside.group >= 0), its)
                     for f, its in zip(self.fairness, told, strict=True) if implements(f, "penalty")),
                    outputs.new_zeros(()))
 

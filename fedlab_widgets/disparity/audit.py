@@ -13,7 +13,7 @@ import numpy as np
 
 from ..core.advice import advice
 from ..core.errors import BadInput
-from ..core.identifiers import alike, clean, identifiers
+from ..core.identifiers import alike, clean, combinations, identifiers
 from ..core.watched import finished, watched
 from ..readers.user_arrays import without_tensors
 from .audit_labels import labels_of
@@ -289,6 +289,8 @@ def audit(frame: pd.DataFrame, *, prediction, group, client, outcome=None, favou
 
 def _groups(frame: pd.DataFrame, group, bins) -> tuple[np.ndarray, tuple[str, ...]]:
     """A number a row and the names of the groups that somebody is in, in order; several columns are crossed."""
+    import pandas as pd
+
     several = isinstance(group, list)
     chosen = group if several else [group]
     if not chosen:
@@ -298,17 +300,13 @@ def _groups(frame: pd.DataFrame, group, bins) -> tuple[np.ndarray, tuple[str, ..
     each = [_column(frame, "group", name) for name in chosen]
     read = [_codes(c, "group") if b is None else _ranges(c, n, b)
             for c, n, b in zip(each, chosen, _bins(bins, chosen, each), strict=True)]
-    cell = np.ravel_multi_index([codes for codes, _ in read], [len(found) for _, found in read])
-    some, codes = np.unique(cell, return_inverse=True)
-    if not 2 <= len(some) <= MOST_GROUPS:
-        raise BadInput(_wrong_groups(group, [found for _, found in read], len(some), several))
-    if not several:
-        return codes, _names(read[0][1])
-    texts = [_names(found) for _, found in read]
-    places = zip(*np.unravel_index(some, [len(t) for t in texts]), strict=True)
-    parts = [[t[i] for t, i in zip(texts, place, strict=True)] for place in places]
-    plain = tuple(", ".join(some) for some in parts)   # "a, b" with "c" would read like "a" with "b, c"
-    return codes, plain if len(set(plain)) == len(plain) else tuple(", ".join(map(repr, some)) for some in parts)
+    codes, names = read[0][0], _names(read[0][1])
+    if several:
+        crossed = combinations(pd.Categorical.from_codes(own, _names(found), ordered=True) for own, found in read).cat
+        codes, names = crossed.codes.to_numpy(np.int64), tuple(crossed.categories)
+    if not 2 <= len(names) <= MOST_GROUPS:
+        raise BadInput(_wrong_groups(group, [found for _, found in read], len(names), several))
+    return codes, names
 
 
 def _bins(bins, chosen: list, each: list) -> list:

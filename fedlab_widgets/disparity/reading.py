@@ -486,7 +486,7 @@ def _revealed(data, rows: int, seed: int) -> tuple[float, float, int]:
     from sklearn.pipeline import make_pipeline
     from sklearn.preprocessing import StandardScaler
 
-    some = np.random.default_rng(seed).permutation(len(data.group))[:rows]
+    some = np.random.default_rng(seed).permutation(np.flatnonzero(data.group >= 0))[:rows]
     x, group = data.x.flatten(1).numpy()[some], data.group.numpy()[some]
     test, truth = data.test_x.flatten(1).numpy(), data.test_group.numpy()
     guess = float((truth == np.bincount(group).argmax()).mean())

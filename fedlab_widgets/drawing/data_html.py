@@ -9,7 +9,7 @@ from html import escape
 import torch
 from torch import Tensor
 
-from ..core.data.client_data import Data, load_batch
+from ..core.data.client_data import Data, code_counts, load_batch
 from ..core.data.scores import unscaled
 from ..core.random.rng import seeded
 from ..core.text import listed
@@ -62,7 +62,7 @@ def _preview(data: Data) -> str:
 
 def _counted(names: Sequence[str], of: Tensor) -> str:
     """ "no 600 (75 %), yes 200 (25 %)"; of many, the first ones."""
-    counts = torch.bincount(of, minlength=len(names)).tolist()
+    counts = code_counts(of, len(names)).tolist()
     told = [f"{name} {n:,} ({100 * n / max(len(of), 1):.0f}%)" for name, n in zip(names, counts, strict=False)]
     return listed(told) if len(told) <= NAMED else f"{', '.join(told[:NAMED])} and {len(told) - NAMED:,} more"
 
@@ -73,7 +73,7 @@ def _table(data: Data, x: Tensor, targets: list[str]) -> str:
     names = data.features or tuple(map(str, range(x.shape[1])))
     beside = [("label" if data.kind == "classification" else "target", tuple(targets), torch.arange(len(x)))]
     if len(data.groups) > 1:
-        beside.append(("group", data.groups, data.group))
+        beside.append(("group", (*data.groups, "–"), data.group))
     if data.client is not None:
         beside.append(("client", data.client_names, data.client))
     rows = [[*(called[int(of[i])] if called else int(of[i]) for _, called, of in beside), *(f"{v:.3g}" for v in row)]

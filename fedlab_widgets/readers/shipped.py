@@ -10,6 +10,7 @@ import re
 from dataclasses import dataclass, field
 from hashlib import sha256
 from importlib.util import find_spec
+from itertools import product
 from pathlib import Path
 
 import numpy as np
@@ -97,7 +98,7 @@ _ADULT = (
 _NUMERIC = {"age", "education-num", "capital-gain", "capital-loss", "hours-per-week"}
 # fnlwgt weighs the row in a census sample and says nothing of the person; education repeats education-num.
 _DROPPED = {"fnlwgt", "education", "income"}
-_GROUPS = {"sex": ("sex",), "race": ("race",), "sex x race": ("sex", "race"), "age": ("age",)}   # and their columns
+_GROUPS = ("sex", "race", "sex x race", "age", "sex x age", "race x age", "sex x race x age")
 _AGES = (25, 35, 50)
 _NOVELS = {   # in the order of publication
     "Sense and Sensibility": "austen/sense_sensibility.txt.gz",
@@ -142,13 +143,19 @@ def data_folder() -> Path:
     raise DataError(f"no data folder: neither {_INSTALLED} nor {_CHECKOUT} exists; {_REMEDY}")
 
 
+def crossed(attributes: list[tuple[np.ndarray, tuple[str, ...]]]) -> tuple[np.ndarray, tuple[str, ...]]:
+    """The codes and names of all combinations of attributes, from those of each."""
+    codes, names = zip(*attributes, strict=True)
+    return np.ravel_multi_index(codes, [*map(len, names)]), tuple(map(", ".join, product(*names)))
+
+
 def read_adult(sensitive: str = "sex", withhold: bool = True) -> Table:
     """UCI Adult, the official split: 32 561 training and 16 281 test rows of 1994 US census answers.
 
     y is 1 for an income above 50 000 dollars a year. Numbers are standardised with the mean and deviation of
     the training rows; categories are one-hot, as found in the training rows, with "?" as "unknown". `groups`
     always holds sex (0 Female, 1 Male), race (0 Amer-Indian-Eskimo, 1 Asian-Pac-Islander, 2 Black, 3 Other
-    and 4 White), both crossed (sex x race: 10 groups) and age in ranges (below 25, 35, 50, and from 50).
+    and 4 White), age in ranges (below 25, 35, 50, and from 50), and their combinations, such as sex x race.
 
     sensitive: one of these; withhold: leave that attribute's columns out of x. Other columns still tell of
     it: relationship has Husband and Wife. Raises ValueError for another attribute, DataError for a bad file.
@@ -163,7 +170,7 @@ def read_adult(sensitive: str = "sex", withhold: bool = True) -> Table:
 
     blocks, features, scales = [], [], []
     for name in _ADULT:
-        if name in _DROPPED or (withhold and name in _GROUPS[sensitive]):
+        if name in _DROPPED or (withhold and name in sensitive.split(" x ")):
             continue
         if name in _NUMERIC:
             numbers = np.array(list(map(float, table[name])))
@@ -175,10 +182,9 @@ def read_adult(sensitive: str = "sex", withhold: bool = True) -> Table:
             blocks.append(codes[:, None] == np.arange(len(values)))
             features += [f"{name}={value}" for value in values]
     groups = {name: _codes(table[name], rows) for name in ("sex", "race")}
-    (sex, sexes), (race, races) = groups.values()
-    groups["sex x race"] = sex * len(races) + race, tuple(f"{a}, {b}" for a in sexes for b in races)
     ranges = ("below 25", "25 to 34", "35 to 49", "50 and over")
     groups["age"] = np.searchsorted(_AGES, np.array(list(map(int, table["age"]))), side="right"), ranges
+    groups |= {name: crossed([groups[each] for each in name.split(" x ")]) for name in _GROUPS}
     return Table(
         x=np.concatenate(blocks, axis=1, dtype=np.float32),
         y=np.array([income.startswith(">50K") for income in table["income"]], dtype=np.int64),

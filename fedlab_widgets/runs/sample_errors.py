@@ -157,8 +157,9 @@ def _attributes(run: StoredRun, plan: Plan, rows: Tensor, clients: Tensor | None
         return name if name not in frame else free(f"{name} (run)")
 
     sensitive = roles.get("sensitive") or str(getattr(e.task, "sensitive", "") or free("group"))
+    sensitive = sensitive if isinstance(sensitive, str) else ", ".join(sensitive)
     if len(data.groups) > 1 and sensitive not in frame:
-        add(sensitive, data.groups, group[rows])
+        add(sensitive, (*data.groups, None), group[rows])
     if clients is not None:
         ids, codes = clients.unique(return_inverse=True)
         names = plan.client_names

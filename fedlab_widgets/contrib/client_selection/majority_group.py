@@ -14,6 +14,6 @@ GROUP = Message("client group", "up", "the most frequent group among the samples
 def majority_group(world: World) -> Tensor:
     """The group [N] that most training rows of each client are of; of equal ones the first."""
     shards = world.shards
-    count = one_hot(shards.group.cpu(), len(world.data.groups)).cumsum(0)
+    count = one_hot(shards.group.cpu() + 1, len(world.data.groups) + 1)[:, 1:].cumsum(0)
     count = torch.cat([count.new_zeros(1, count.shape[1]), count])
     return (count[shards.offsets + shards.train] - count[shards.offsets]).argmax(1)

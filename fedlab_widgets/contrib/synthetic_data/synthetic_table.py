@@ -127,6 +127,8 @@ class SyntheticTable(Net):
                           "set server to 'genetic_search' and local to 'marginal_counts', or net to 'mlp'", "server")
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:
+        if (plan.world.shards.group < 0).any():
+            yield Problem("net = SyntheticTable needs each sample's group", "fill it in, or drop those samples", "task")
         if plan.ledger is not None and plan.ledger.noise_multiplier:
             yield from self.unprotected(plan.world)
 

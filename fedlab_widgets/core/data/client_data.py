@@ -44,6 +44,7 @@ class Data:
 
     x [rows, ...] float, y [rows] int64, group [rows] int64 (the sensitive attribute), client [rows] int64 or None (who
     held the row, where the data say so); the same for the test rows. client_names: what the data call these clients.
+    A training row without a group has -1. It trains, but no mitigation counts it, and it is never evaluated.
     Unless `kind` is "classification", y may be float and have more axes. x may be `LazyInputs`, which loads targets
     too: y then holds zeros if they are large.
     """
@@ -120,6 +121,13 @@ class Data:
         hashes = None if self.hashes is None else torch.cat([self.hashes[:own], torch.arange(count)])
         return replace(self, is_validation=torch.arange(len(self.y)) >= own, ids=ids, hashes=hashes, times=None)
 
+    def with_grouped_test_set(self) -> Data:
+        """The data without the test samples that lack a group."""
+        if (keep := self.test_group >= 0).all():
+            return self
+        return replace(self, **{name: values[keep] for name, values in vars(self).items()
+                                if name.startswith("test_") and values is not None})
+
     def to(self, device: torch.device, dtype: torch.dtype) -> Data:
         move = {k: v.to(device, dtype if v.dtype.is_floating_point else v.dtype)
                 for k, v in vars(self).items() if isinstance(v, (Tensor, LazyInputs))}
@@ -183,8 +191,10 @@ class Shards:
         order = order[owner[order].argsort(stable=True)]
         offsets = count.cumsum(0) - count
         x, y, group = (selected(values, order, device, dtype) for values in (data.x, data.y, data.group))
-        return cls(x, y, group, offsets[which], count[which], train[which], order.cpu(),
-                   ids=None if data.ids is None else data.ids[order].cpu())
+        shards = cls(x, y, group, offsets[which], count[which], train[which], order.cpu(),
+                     ids=None if data.ids is None else data.ids[order].cpu())
+        has_group = data.group.cpu()[order] >= 0
+        return shards if has_group.all() else shards.only(has_group | shards.owners()[1])
 
     @property
     def clients(self) -> int:
@@ -277,6 +287,11 @@ class Shards:
             return values.view(*rows.shape, *values.shape[1:])
 
         return stacked(x) if isinstance(x, Tensor) else x.map(stacked), stacked(y)
+
+
+def code_counts(codes: Tensor, size: int) -> Tensor:
+    """How often each of so many codes occurs [size]. The code -1 stands for none."""
+    return torch.bincount(codes + 1, minlength=size + 1)[1:]
 
 
 def own_uniforms(hashes: Tensor, key: Tensor, count: int) -> Tensor:

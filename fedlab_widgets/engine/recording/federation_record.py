@@ -71,7 +71,7 @@ def federation_record(plan: Plan) -> dict[str, Any]:
         array = getattr(of, name).cpu().long().numpy()
         sizes = of.rows if plan.world.phase is None else of.train   # validation samples cover all tasks
         spans = zip(of.offsets[::step].tolist(), sizes[::step].tolist(), strict=True)
-        own = torch.from_numpy(np.stack([np.bincount(array[a:a + n], minlength=kinds) for a, n in spans]))
+        own = torch.from_numpy(np.stack([np.bincount(array[a:a + n] + 1, minlength=kinds + 1)[1:] for a, n in spans]))
         return own + counts(name, kinds, of.unlabelled) if of.unlabelled else own
 
     classes = data.labels if data.kind == "classification" or e.net.own_task else ()

@@ -18,6 +18,9 @@ PER_SAMPLE = ("x", "y", "group", "client", "index", "origin", "ids", "hashes")
 
 def owners_of(partition: Partition, data: Data, key: Tensor) -> Tensor:
     """Like `partition.assign`, but it keeps persons whole, and places a validation set that is given to nobody."""
+    if (data.group < 0).any():  # samples without a group are spread like those of all groups
+        spread = (torch.arange(len(data.group)) if data.hashes is None else data.hashes) % len(data.groups)
+        data = replace(data, group=data.group.where(data.group >= 0, spread))
     owner = _person_by_person(partition, data, key) if assigns_persons(partition, data) else partition.assign(data, key)
     if (held := data.is_validation) is None:
         return owner

@@ -53,7 +53,7 @@ def looks(world: World, start: Tensor, ids: Tensor) -> Iterator[Look]:
 
 def by_group(look: Look, values: Tensor, groups: int) -> Tensor:
     """Sums [a, groups, K] of values [a, B, K] over the rows of each group."""
-    mine = torch.nn.functional.one_hot(look.group, groups).to(values) * look.there[..., None]
+    mine = (look.group[..., None] == torch.arange(groups, device=values.device)).to(values) * look.there[..., None]
     return mine.transpose(1, 2) @ values
 
 

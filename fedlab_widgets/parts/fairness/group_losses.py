@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import torch
 from torch import Tensor
 
+from ...core.data.client_data import code_counts
 from ...core.data.favourable import ask_for_favourable
 from ...core.spec.part import Part
 from ...core.spec.problem import Problem
@@ -41,7 +42,7 @@ def problems_with_groups(part: Part, plan: Plan, favourable: bool = False) -> It
     """What keeps a part from comparing groups; `favourable`: it also needs two labels, one of them good to get."""
     data, who = plan.world.data, f"{part.slot} = {part._title}"
     task = plan.world.task.name
-    rows = torch.bincount(plan.world.shards.group.cpu(), minlength=len(data.groups)).tolist()
+    rows = code_counts(plan.world.shards.group.cpu(), len(data.groups)).tolist()
     empty = [name for name, n in zip(data.groups, rows, strict=True) if not n]
     if len(data.groups) < 2:
         yield Problem(f"{who} compares groups, but task = {task} has {'one' if data.groups else 'none'}",

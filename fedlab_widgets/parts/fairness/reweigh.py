@@ -70,7 +70,7 @@ class Reweigh(Fairness):
         place, within = range_positions(count)
         rows = (first[place] + within).to(world.device)
         cell = shards.group[rows] * L + shards.y[rows] + place.to(world.device) * self.asks(world)
-        counts = torch.bincount(cell, minlength=len(ids) * self.asks(world))
+        counts = torch.bincount(cell[shards.group[rows] >= 0], minlength=len(ids) * self.asks(world))
         return counts.view(len(ids), -1).to(world.dtype)
 
     def reply(self, world, answers, shares, mine):

@@ -13,14 +13,14 @@ from ...core.identifiers import alike
 from ...core.spec.keywords import keyword_hints
 from ...readers import splits
 from ...readers.report import warn_user
-from ...readers.samples.sample_table import SampleTable, declared_order
+from ...readers.samples.sample_table import SampleTable, declared_order, one_group_each
 from ...readers.samples.splitting import Splitting, without_gaps
 from ...readers.unlabelled import is_unlabelled
 from ...readers.user_arrays import without_tensors
 from .array_fields import features, per_sample
 from .arrays import UNTITLED, Arrays, earlier_read_as
 from .objective import Options
-from .table_task import Arguments, table_task
+from .table_task import Arguments, TableTask, table_task
 
 FAR = 100.0  # values of a feature beyond which steps are too long for the others
 
@@ -53,7 +53,8 @@ def from_arrays(
     """Create a task from arrays or tensors.
 
     Class labels, groups and clients may be numbers or strings. Their sorted values become their names; an ordered
-    categorical keeps its order. Samples without a target, group, client, time or ID are left out, with a warning.
+    categorical keeps its order. Samples without a target, client, time or ID are left out, with a warning. Those
+    without a group train, but count in no metric or mitigation.
 
     In a split by time or ID, `test` and `validation` are rounded to whole times or IDs, so a client with only one has
     no validation samples. Times give one cutoff for the whole test set, and `split_by_time=True` one per client. If the
@@ -62,7 +63,8 @@ def from_arrays(
     Args:
         X: Features, shape [n, ...].
         y: Targets, shape [n, ...]; None for unlabelled data, which only a clustering can use.
-        group: The sensitive attribute, shape [n]. It is not a feature unless X contains it too.
+        group: The sensitive attribute, shape [n], or [n, k] for the combinations of several. It is not a feature
+            unless X contains it too.
         client: The client of each sample, shape [n]. If given, these are the experiment's clients.
         name: Display name of the dataset. It affects no result.
         favourable: The class that is good to get, which gaps and mitigations need; by default only 1, True or yes.
@@ -105,6 +107,7 @@ def from_arrays(
     test, validation, split_by_time, split_by_id = map(without_tensors, (test, validation, split_by_time, split_by_id))
     options = Options(kind, loss, metrics, higher_is_better, output, probabilities, class_axis, positive)
     x, integer_inputs = features("X", X)
+    group = one_group_each(group)
     table = SampleTable(
         x,
         target=None if y is None else per_sample("y", y, len(x), scalar=False, gaps=True),
@@ -121,9 +124,15 @@ def from_arrays(
         other_form="(X, y), ",
     )
     arguments = Arguments(name, keep_rows, splitting, options, favourable, scale_targets)
+
+    def read(complete: SampleTable, of_complete: Splitting) -> TableTask:
+        return table_task(complete, replace(arguments, splitting=of_complete))
+
     complete, of_complete = without_gaps(table, splitting)
-    made = table_task(complete, replace(arguments, splitting=of_complete))
-    if complete is not table:  # earlier versions took "" and NaN among strings for names
+    made = read(complete, of_complete)
+    if complete is not table:
+        earlier_read_as(made.task, lambda: read(*without_gaps(table, splitting, needs_group=True)).task.sha256)
+        # Still earlier versions took "" and NaN among strings for names.
         earlier_read_as(made.task, lambda: table_task(table, arguments).task.sha256)
     spellings = [note for column, names in made.names.items() for note in alike(column, names)]
     warn_user(name, [*made.notes, *spellings, *_scale_notes(x, integer_inputs)])
@@ -174,7 +183,7 @@ def _separate_set(argument: str, given: Any, train: SampleTable, client: Any = N
                 f"{argument} {name} has shape {shape}, but the training data have {trained}. Give at least one "
                 "labelled sample, prepared in the same way."
             )
-    group = None if train.group is None else per_sample(f"{argument} group", given[2], len(x))
+    group = None if train.group is None else per_sample(f"{argument} group", one_group_each(given[2]), len(x))
     if names_clients:
         client = per_sample(f"{argument} client", given[-1], len(x))
     return SampleTable(x, y, group=group).of_client(client)

@@ -191,6 +191,7 @@ class Arrays(Supervised):
                     test_client=test_client,
                     test_ids=torch.from_numpy(rows["ids"])[test[:len(rows["ids"])]] if "ids" in rows else None,
                     test_index=None if self.appended else torch.from_numpy(of_given["index"])[test])
+        data = data.with_grouped_test_set()
         held = {name.removeprefix("validation_"): torch.from_numpy(values) for name, values in rows.items()
                 if name.startswith("validation_")}
         if not held:

@@ -26,6 +26,7 @@ from ...readers import splits
 from ...readers.client_names import meaningful_names
 from ...readers.features import raw_inputs
 from ...readers.features.raw_inputs import RawInputs
+from ...readers.samples.sample_table import one_group_each
 from ...readers.torch_data.originals import image_format
 from ...readers.user_arrays import without_tensors
 from .array_fields import LARGE_TARGET, named_classes, scaling
@@ -235,7 +236,7 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
         inputs: The keys or positions that go to the model. By default all numeric fields but the target.
         target: The key or position of the target. By default labels, label, targets, target, y, mask or the last one.
             False for unlabelled data with several fields.
-        group: The field that holds the sensitive attribute, or one value per sample.
+        group: The field that holds the sensitive attribute, or one value per sample. Values [n, k] are combined.
         test_group: One value per sample of `test`, if `group` is not a field.
         validation_group: Likewise for `validation`.
         client: For a single Dataset: the field that names the client, or one value per sample.
@@ -265,6 +266,7 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
     """
     options = Options(kind, loss, metrics, higher_is_better, output, probabilities, class_axis, positive)
     classes, held_out = without_tensors(classes), without_tensors({"test": test, "validation": validation})
+    group, test_group, validation_group = map(one_group_each, (group, test_group, validation_group))
     masks = {name: given for name, given in held_out.items() if splits.is_mask(given)}
     validation_set = None
     if "validation" in masks:

@@ -100,7 +100,7 @@ def _checked_schema(choices: Mapping[str, Any]) -> Schema:
         raise BadInput(f"schema = {schema!r:.60} must be an fl.Schema")
     for argument in STATED:
         given, stated = choices.get(argument), getattr(schema, argument)
-        if given is not None and spell(given) != stated:
+        if given is not None and (tuple(given) if isinstance(given, list | tuple) else spell(given)) != stated:
             raise BadInput(f"{argument} = {given!r}, but the schema has {stated!r}; state it only in the schema")
     for argument, default in UNDECLARED.items():
         if (given := choices.get(argument, default)) is not default and given != default:
@@ -123,7 +123,7 @@ def _rows(table: Table, schema: Schema, client: Any) -> _Rows:
     if table.join:
         raise BadInput("join cannot be used with a schema; merge the tables with pandas first")
     names = [schema.outcome] * bool(schema.labels) + [
-        *filter(None, [schema.sensitive, schema.id]),
+        *filter(None, [*schema.group_columns, schema.id]),
         *dict(schema.categories),
     ]
     as_text = [table.frame.columns[i] for i in table_schema.find_columns(table.frame.columns, names).values()]

@@ -97,7 +97,7 @@ def from_folder(
         client: The column of Parquet files, or of `table`, that names each image's client.
         bits: The bits in use in 16-bit images, 8 to 16. By default, those that the brightest pixel needs.
         unlabelled: The label or folder name of images that have no class, such as -1. They are left out.
-        group: The column of `table` with each image's sensitive attribute.
+        group: The column of `table` with each image's sensitive attribute, or a list of columns to combine.
         table: A file or data frame with one row per image file, which a column names by its path or its unique name.
             By default, the only table in the folder.
         favourable: The class that is good to get, which gaps and mitigations need; by default only 1, True or yes.

@@ -72,8 +72,8 @@ def from_frame(
     """Create a task from a pandas DataFrame with one row per sample.
 
     Numbers and dates (as days) are standardised. Text and boolean columns are one-hot encoded, or become a single
-    feature if they have two values. Rows without a group, client, time or ID are dropped, and those without an
-    outcome reach only semi-supervised methods. Persons' names and IDs are left out.
+    feature if they have two values. Rows without a client, time or ID are dropped, those without an outcome reach only
+    semi-supervised methods, and those without a group only train. Persons' names and IDs are left out.
     `task.report` summarises what was done. For regression, many correlated features are also shrunk by a common factor,
     which keeps the default learning rate stable.
 
@@ -90,7 +90,8 @@ def from_frame(
         outcome: The column to predict, or a list of columns with numbers, or with 0 and 1 for several labels. None for
             unlabelled data, which only a clustering can use.
         favourable: The class that is good to get, which gaps and mitigations need; by default only 1, True or yes.
-        sensitive: The column with the sensitive attribute, whose groups are compared.
+        sensitive: The column with the sensitive attribute, whose groups are compared. A list of columns gives their
+            combinations, such as "f, black".
         client: The column that assigns each row to a client. It is not a feature.
         exclude: Further columns that are not features.
         include: Columns that are features although they seem to identify persons or to number the rows.
@@ -123,7 +124,7 @@ def from_frame(
         The task, for `fl.Experiment(task=...)`.
 
     Raises:
-        BadInput: For unknown columns, text columns with more than 100 distinct values, more than 10
+        BadInput: For unknown columns, text columns with more than 100 distinct values, more than 1,000
             groups, fewer than 10 rows, values that are not numbers, text, dates or booleans, and insufficient memory.
 
     Example:
@@ -305,7 +306,7 @@ def from_table(
         return made_as(read, then, by_mean=by_mean, all_rows=None)
 
     def made_as(read: Callable[[], Table], then: dict[str, Any], bounds_tails: bool = False, **rules: Any) -> str:
-        planned_then = replace(plan(read(), **_planning(then), keeps_persons=True), bounds_tails=bounds_tails, **rules)
+        planned_then = replace(plan(read(), **_planning(then), as_in_0_9=True), bounds_tails=bounds_tails, **rules)
         old, its_schema = frame_task(planned_then, name, False, _options(then), then)
         if schema_of(old) is None:
             put_schema(old, its_schema)
@@ -318,7 +319,7 @@ def from_table(
         earlier_read_as(task, partial(read_as, load, by_mean=False))
     if planned.kind == "regression":
         earlier_read_as(task, partial(made_as, load, choices))
-    if planned.omits_persons:
+    if planned.differs_from_0_9:
         earlier_read_as(task, partial(made_as, load, choices, bounds_tails=True))
     return made_by(task, "fl.from_frame(frame, ", choices, name)
 

@@ -18,9 +18,8 @@ from ...core.advice import advice
 from ...core.data.favourable import NO, YES
 from ...core.data.targets import is_continuous
 from ...core.errors import BadInput
-from ...core.identifiers import NUMBER, alike, match
+from ...core.identifiers import NUMBER, Crossed, alike, columns_in, match
 from ...core.text import listed
-from ...disparity.pid import MOST_GROUPS
 from ...readers import splits
 from ...readers.samples.leaks import column_signs, has_windows, leak_note
 from ...readers.samples.sample_keys import is_given, spelling_notes
@@ -40,6 +39,7 @@ if TYPE_CHECKING:
     import pandas as pd  # slow to import
 
 MOST_LABELS = 50
+MOST_GROUPS = 1000  # more are IDs or measurements
 FEWEST_ROWS = 10
 SPLIT_BY = ("split_by_time", "split_by_id")
 FEATURE_BYTES = 8  # a float32 in the task, and another once it is split for a run
@@ -70,7 +70,7 @@ class Plan:
     bounds_tails: bool = True  # in regression; versions up to 0.7 did not
     all_rows: AllRows | None = None  # None ignores the rows that are left out, as earlier versions did
     validation_rows: pd.DataFrame | None = None  # those that a mask selects, indexed by position; they are not `used`
-    omits_persons: bool = False  # whether columns were left out for identifying persons
+    differs_from_0_9: bool = False  # whether columns that identify persons are left out, or rows without a group kept
 
     @cached_property
     def schema(self) -> dict:
@@ -85,7 +85,7 @@ class Plan:
         columns = [learnt_of(self.rows[name], kind, self.by_mean, bounded) for name, kind in self.kinds.items()]
         schema = {
             "columns": columns,
-            "roles": {role: name if name is None else str(name) for role, name in self.roles.items()},
+            "roles": {role: _as_stored(name) for role, name in self.roles.items()},
             "files": files,
         }
         return self.join.added_to(schema) if self.join else schema
@@ -114,7 +114,7 @@ def plan(
     unlabelled: Any = None,
     validation: Any = 0.2,
     include: Sequence = (),
-    keeps_persons: bool = False,  # as versions up to 0.9 did
+    as_in_0_9: bool = False,
     **split_by: Any,
 ) -> Plan:
     """All that `from_frame` decides before it makes features. Raises BadInput."""
@@ -132,14 +132,14 @@ def plan(
     outcome, sensitive, client = roles.values()
     by = _split_values(table, split_by)
     never = {*outcomes, client, table.client, *exclude, *getattr(by["split_by_id"], "columns", ())}
-    never |= {sensitive} if withhold else set()
+    never |= {*columns_in(sensitive)} if withhold else set()
     never |= {table.join.id} if table.join else set()
 
     own_test: Any = table.tests or None
     validated = None
     if not splits.is_share(validation) and not tables_in(validation):
         validated = splits.mask_of(validation, len(frame), "a frame, ", "validation")
-    taken = (*outcomes, sensitive)
+    taken = (*outcomes, *columns_in(sensitive))
     split, mask, split_notes = split_column(table, taken, own_test if test is None else test, client, validated)
     if split is not None:
         own_test, never = mask, {*never, split}
@@ -150,7 +150,7 @@ def plan(
             f"include names {taken_names[0]!r}, which is excluded or has a role, such as the outcome, the client or "
             "the ID, so it cannot be a feature; name it only once"
         )
-    personal = [] if keeps_persons else [name for name in personal_columns(table) if name not in {*never, *include}]
+    personal = [] if as_in_0_9 else [name for name in personal_columns(table) if name not in {*never, *include}]
     others = [name for name in frame.columns if name not in never and name not in personal]
 
     kind = role_columns.kind_of_targets(frame[outcomes], "outcome", kind) if outcomes else "other"
@@ -174,7 +174,7 @@ def plan(
     splittable = used.mask
     no_label = np.any([is_unlabelled(columns["outcome"], unlabelled), *(gaps[name] for name in outcomes)], axis=0)
     for role, name in (*named.items(), *(("outcome", name) for name in outcomes[1:])):
-        used.drop(gaps[name], f"no value in {name} (the {role} column)")
+        used.drop(gaps[name] & (as_in_0_9 or role != "sensitive"), f"no value in {name} (the {role} column)")
     used.drop(no_label, f"unlabelled ({outcome} is {unlabelled})")
     given = {key: how for key, how in by.items() if isinstance(how, pd.DataFrame)}
     for key, how in given.items():
@@ -253,7 +253,7 @@ def plan(
         outcomes=tuple(outcomes) if len(outcomes) > 1 else (),
         all_rows=all_rows,
         validation_rows=validation_rows,
-        omits_persons=bool(personal),
+        differs_from_0_9=bool(personal or sensitive is not None and gaps[sensitive].any()),
     )
 
 
@@ -286,11 +286,18 @@ def personal_columns(table: Table) -> Iterator[Any]:
 def _roles(table: Table, outcomes: Sequence[Any], sensitive: Any, client: Any) -> dict[str, Any]:
     """The outcome, sensitive and client columns, with None for a role that no column has."""
     roles = {"outcome": next(iter(outcomes), None)}
-    for role, name in {"sensitive": sensitive, "client": client}.items():
-        roles[role] = None if name is None else column_named(table, role, name)
-        if roles[role] in outcomes:
+    roles["sensitive"] = role_columns.group_column(table, "sensitive", sensitive)
+    roles["client"] = None if client is None else column_named(table, "client", client)
+    for role in ("sensitive", "client"):
+        if any(name in outcomes for name in columns_in(roles[role])):
             raise BadInput(f"{role} = {roles[role]!r} is also the outcome; choose another column, or none")
     return roles
+
+
+def _as_stored(name: Any) -> str | list[str] | None:
+    if isinstance(name, Crossed):
+        return [*map(str, name)]
+    return None if name is None else str(name)
 
 
 def _split_values(table: Table, split_by: Mapping[str, Any]) -> dict[str, Any]:
@@ -418,13 +425,13 @@ def _check_labels(outcome: Any, y: Values, favourable: Any, kind: str) -> None:
 
 def _check_groups(sensitive: Any, group: Values) -> None:
     groups = group.different
-    if len(groups) == 1:
+    if len(groups) < 2:
+        values = f"only one value, {groups[0]}" if len(groups) else "no value"
         raise BadInput(
-            f"sensitive = {sensitive!r} has only one value, {groups[0]}, so there are no groups to compare; "
-            "choose another column, or none"
+            f"sensitive = {sensitive!r} has {values}, so there are no groups to compare; choose another column, or none"
         )
     if len(groups) > MOST_GROUPS:
         raise BadInput(
-            f"sensitive = {sensitive!r} has {len(groups):,} distinct values, but only 2 to {MOST_GROUPS} "
+            f"sensitive = {sensitive!r} has {len(groups):,} distinct values, but only 2 to {MOST_GROUPS:,} "
             "groups can be compared; merge some (for numbers, use pandas.cut), or choose another column"
         )

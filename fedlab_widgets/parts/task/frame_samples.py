@@ -86,6 +86,8 @@ def _table(planned: Plan, x: np.ndarray) -> SampleTable:
     if planned.roles["outcome"] is not None:
         columns["target"] = planned.y.ordered if planned.kind == "classification" else planned.y.each
     arrays: dict[str, Any] = {name: np.asarray(values) for name, values in columns.items()}
+    if planned.group is not None and (planned.group.places < 0).any():
+        arrays["group"] = planned.group.each
     return SampleTable(features("X", x)[0], **arrays, order=declared_order(**columns))
 
 
@@ -141,7 +143,8 @@ def _samples(
 
     roles = {role: name for role, name in schema["roles"].items() if role != "client" and name is not None}
     more_outcomes = [*map(str, planned.outcomes[1:])]
-    needed = list(dict.fromkeys([*roles.values(), *more_outcomes, *(column["name"] for column in schema["columns"])]))
+    in_roles = [name for names in roles.values() for name in (names if isinstance(names, list) else [names])]
+    needed = list(dict.fromkeys([*in_roles, *more_outcomes, *(column["name"] for column in schema["columns"])]))
     found = table_schema.find_columns(frame.columns, needed)
     if lost := [name for name in needed if name not in found]:
         raise BadInput(

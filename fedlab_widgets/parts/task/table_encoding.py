@@ -66,6 +66,8 @@ def encode(split: Split, splitting: Splitting, options: Options, favourable: Any
         raise BadInput(f"y contains only one class, {names['y'][0]}; a task needs at least two")
     if names["y"] and "test" in rows:
         notes += array_fields.unseen_classes(rows["y"], rows["test"], names["y"])
+    if ungrouped := int((rows["group"] < 0).sum()):
+        notes.append(f"samples without a group ({ungrouped:,}) train, but count in no metric or mitigation")
     notes += leak_notes(samples, splitting, rows["y"], split.validation is not None)
     notes += marker_notes(names["y"], splitting.unlabelled)
     fields |= array_fields.named_classes(favourable, options.positive, names["y"])
@@ -117,7 +119,7 @@ def _sorted_codes(
         rows["y"], names["y"], fields = np.zeros(len(samples)), (), dict(NO_TARGETS)
     else:
         rows["y"], names["y"], fields = array_fields.targets(samples.target, options)
-    rows["group"], names["group"] = array_fields.encoded(samples.columns.get("group", np.zeros(len(samples), int)))
+    rows["group"], names["group"] = _group_codes(samples.columns.get("group", np.zeros(len(samples), int)))
     if samples.is_test is not None:
         rows["test"] = samples.is_test
     if samples.client is not None:
@@ -125,6 +127,15 @@ def _sorted_codes(
         rows["client"] = np.full(len(samples), -1, dtype=np.int64)
         rows["client"][trained], names["client"] = array_fields.encoded(samples.client[trained])
     return rows, names, fields
+
+
+def _group_codes(values: np.ndarray) -> tuple[np.ndarray, tuple[str, ...]]:
+    """Like `encoded`, with -1 for None."""
+    if values.dtype != object or (known := np.array([value is not None for value in values])).all():
+        return array_fields.encoded(values)
+    codes = np.full(len(values), -1)
+    codes[known], names = array_fields.encoded(np.array(values[known].tolist()))
+    return codes, names
 
 
 def _allows_own_hashes(split: Split, splitting: Splitting, rows: Mapping[str, np.ndarray]) -> bool:
@@ -176,4 +187,4 @@ def _known_codes(values: np.ndarray, names: tuple[str, ...]) -> tuple[np.ndarray
     spelled = [find(value) or clean(str(value)) for value in distinct]
     new = tuple(sorted(set(spelled) - set(names)))
     index = {name: i for i, name in enumerate((*names, *new))}
-    return np.array([index[name] for name in spelled], dtype=np.int64)[places], new
+    return np.array([*(index[name] for name in spelled), -1], dtype=np.int64)[places], new

@@ -55,8 +55,8 @@ class PhotoRows:
         self.labels = role_columns.target_columns(table, "label", None if label is False else label)
         self.kind = role_columns.kind_of_targets(table.frame[self.labels], "label", kind) if self.labels else kind
         self._named = {
-            role: role_columns.column_named(table, role, arguments[role])
-            for role in ("group", "client")
+            role: find(table, role, arguments[role])
+            for role, find in (("group", role_columns.group_column), ("client", role_columns.column_named))
             if arguments[role] is not None
         }
         self._cells = {role: np.array(listing.cells(name), dtype=object) for role, name in self._named.items()}

@@ -8,6 +8,8 @@ from typing import Any
 
 import numpy as np
 
+from ...core.identifiers import combinations
+
 COLUMNS = ("input", "target", "client", "group", "id", "time", "hash", "is_test", "is_validation", "index")
 
 
@@ -19,7 +21,7 @@ class SampleTable:
         input: The features [n, ...]. If the reader keeps the inputs itself, a hash [n, 1] of each.
         target: The user's own values [n, ...], as are those of `client` and `group`.
         client: In a test or validation set, it may be None for some samples.
-        group: The sensitive attribute.
+        group: The sensitive attribute, or None for a sample without one.
         id: The rank of each sample's ID, as `with_keys` gives it.
         time: The rank of each sample's time.
         hash: A number for each sample that depends only on its ID, or else on the sample itself.
@@ -106,6 +108,13 @@ def gaps_in(columns: Iterable[Any], samples: int) -> np.ndarray:
             is_empty[~is_empty] = cells[~is_empty] == ""
         gaps |= is_empty.any(axis=1)
     return gaps
+
+
+def one_group_each(given: Any) -> Any:
+    """For a frame or array [n, k] of several sensitive attributes, their combinations [n]; else what is given."""
+    if getattr(given, "ndim", 1) != 2:
+        return given
+    return combinations([column for _, column in given.items()] if hasattr(given, "columns") else given.T.tolist())
 
 
 def gap_note(count: int) -> str:

@@ -72,13 +72,15 @@ class Split(NamedTuple):
     has_own_test_set: bool = False
 
 
-def without_gaps(table: SampleTable, splitting: Splitting) -> tuple[SampleTable, Splitting]:
-    """Leave out the samples that lack a target, group, client, time or ID, also from the arguments."""
+def without_gaps(table: SampleTable, splitting: Splitting, needs_group: bool = False) -> tuple[SampleTable, Splitting]:
+    """Leave out the samples that lack a target, client, time or ID, also from the arguments. 0.9 needed a group."""
     import pandas as pd
 
     keys = {"by_time": splitting.by_time, "by_id": splitting.by_id}
     keys = {name: values for name, values in keys.items() if np.shape(values)[:1] == (len(table),)}
     columns = {name: values for name, values in table.columns.items() if name in ("target", "group", "client")}
+    if table.group is not None and not needs_group and 0 < (lacks := gaps_in([table.group], len(table))).mean() < 1:
+        table = replace(table, group=np.where(lacks, np.array(None), columns.pop("group")))
     columns |= {f"split_{name}": values for name, values in keys.items()}
     gaps = gaps_in(columns.values(), len(table))
     if not gaps.any():

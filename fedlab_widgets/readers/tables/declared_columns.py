@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -55,7 +55,7 @@ class DeclaredColumns:
     @property
     def roles(self) -> dict[str, np.ndarray]:
         """The outcome and any sensitive attribute by the names of their columns. A sample needs a value in each."""
-        columns = {self._schema.outcome: self.y, self._schema.sensitive: self.group}
+        columns = {self._schema.outcome: self.y, ", ".join(self._schema.group_columns): self.group}
         return {name: values for name, values in columns.items() if name}
 
     @property
@@ -95,9 +95,9 @@ class DeclaredColumns:
         """A column as text, spelled as in `allowed` where it matches."""
         return table_schema.role(self._frame, {**self._stored, "roles": {"any": name}}, "any", allowed) or []
 
-    def _column(self, name: str, allowed: Sequence[str], is_feature: bool = False) -> np.ndarray:
+    def _column(self, name: Any, allowed: Sequence[str], is_feature: bool = False) -> np.ndarray:
         try:
-            if name in self.places:
+            if self.places.keys() >= ({name} if isinstance(name, str) else {*name}):
                 return self._codes(name, allowed, is_feature) if allowed else self._numbers(name)
         except BadInput as error:
             self.problems.append(str(error))

@@ -76,7 +76,7 @@ class Schema(Spec):
         categories: The categorical features and their values, such as `{"smoker": ["no", "yes"]}`. Training refuses
             any further value, unless you list "(other)", which then stands for all of them.
         sensitive: The column of the groups to compare. It is a feature only if `categories` lists it too.
-        groups: Its values.
+        groups: Its values. For a list of sensitive columns, their combinations, such as "f, black".
         favourable: The label that is good to get, which gaps and mitigations need. By default only 1, True or yes.
         test: The expected fraction of its samples that each site sets aside for the test metrics.
         validation: The expected fraction of the rest that it sets aside for the metrics by site and group.
@@ -98,8 +98,8 @@ class Schema(Spec):
         FeatureScale | None, "its mean and a positive standard deviation, as in {'age': (55, 10)}, or None")] = ()
     categories: Annotated[tuple[tuple[str, tuple[Value, ...]], ...], _by_column(
         Annotated[tuple[Value, ...], Field(min_length=1)], "its values, as in {'smoker': ['no', 'yes']}")] = ()
-    sensitive: str | None = None
-    groups: tuple[Value, ...] = Field(("all",), min_length=1, max_length=100)
+    sensitive: str | tuple[str, ...] | None = None
+    groups: tuple[Value, ...] = Field(("all",), min_length=1, max_length=1000)
     favourable: Value | None = None
     test: float = Field(0.2, ge=0, le=0.5)
     validation: float = Field(0.2, ge=0, le=0.5)
@@ -110,7 +110,7 @@ class Schema(Spec):
 
     if TYPE_CHECKING:   # the validators accept more than the tuples that are stored
         def __init__(self, *, outcome: str, labels: Iterable[Any] = ..., numbers: Iterable[Any] = ...,
-                     categories: Iterable[Any] = ..., sensitive: str | None = ..., groups: Iterable[Any] = ...,
+                     categories: Iterable[Any] = ..., sensitive: Any = ..., groups: Iterable[Any] = ...,
                      favourable: Any = ..., test: float = ..., validation: float = ...,
                      outcome_scale: tuple[float, float] | None = ..., metrics: Iterable[str] = ...,
                      positive: Any = ..., id: str | None = ...) -> None: ...
@@ -125,12 +125,12 @@ class Schema(Spec):
     def _consistent(self) -> Schema:
         columns = [self.outcome, *(name for name, _ in (*self.numbers, *self.categories))]
         for field, values in (("outcome, numbers and categories", columns), ("labels", self.labels),
-                              ("outcome and sensitive", (self.outcome, self.sensitive)), ("groups", self.groups),
+                              ("outcome and sensitive", (self.outcome, *self.group_columns)), ("groups", self.groups),
                               ("metrics", self.metrics), *self.categories):
             for value, count in Counter(values).items():
                 if count > 1:
                     raise ValueError(f"{value!r} appears twice in {field}; list it once")
-        if self.id is not None and self.id in ("", self.sensitive, *columns):
+        if self.id is not None and self.id in ("", *self.group_columns, *columns):
             raise ValueError(f"id = {self.id!r} must name a column that the schema uses for nothing else")
         if not self.features:
             raise ValueError("the schema has no features; list some columns in numbers or categories")
@@ -156,6 +156,10 @@ class Schema(Spec):
                 raise ValueError(f"metrics contains {metric.name!r}, which scores one of {len(self.labels)} labels; "
                                  f"name it with positive=, or use {metric.key}_macro")
         return self
+
+    @property
+    def group_columns(self) -> tuple[str, ...]:
+        return (self.sensitive,) if isinstance(self.sensitive, str) else self.sensitive or ()
 
     @property
     def kind(self) -> str:
@@ -195,7 +199,8 @@ class Schema(Spec):
     @property
     def columns(self) -> list[str]:
         """The names of all that a table must have."""
-        return [*filter(None, (self.outcome, self.sensitive, self.id)), *dict(self.numbers), *dict(self.categories)]
+        roles = filter(None, (self.outcome, *self.group_columns, self.id))
+        return [*roles, *dict(self.numbers), *dict(self.categories)]
 
     @property
     def features(self) -> tuple[str, ...]:

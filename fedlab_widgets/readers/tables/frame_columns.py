@@ -167,15 +167,16 @@ def gaps_of(column: pd.Series) -> np.ndarray:
 
 
 class Values(NamedTuple):
-    """Outcomes, groups or clients: the different ones in order, and which of them stands in each row."""
+    """Outcomes, groups or clients: the different ones in order, and which of them stands in each row, or -1."""
 
     different: np.ndarray
     places: np.ndarray
 
     @property
     def each(self) -> np.ndarray:
-        """The values [rows]."""
-        return self.different[self.places]
+        """The values [rows], with None for a missing one."""
+        values = self.different[self.places]
+        return np.where(self.places < 0, np.array(None), values) if (self.places < 0).any() else values
 
     @property
     def ordered(self) -> Any:
@@ -190,20 +191,21 @@ class Values(NamedTuple):
     @property
     def counts(self) -> np.ndarray:
         """How many rows hold each of the different ones."""
-        return np.bincount(self.places, minlength=len(self.different))
+        return np.bincount(self.places[self.places >= 0], minlength=len(self.different))
 
 
 def values_of(column: pd.Series) -> Values:
-    """What a column without gaps holds: booleans; whole numbers as such (with gaps a column had 1.0 for 1); other
+    """What a column holds: booleans; whole numbers as such (with gaps a column had 1.0 for 1); other
     numbers; else texts. An ordered categorical keeps its order."""
     import pandas as pd
 
     if is_ordered(column):
-        used = np.bincount(column.cat.codes, minlength=len(column.cat.categories)) > 0
-        return Values(_plain(column.cat.categories[used].to_series()), (used.cumsum() - 1)[column.cat.codes])
+        codes = column.cat.codes.to_numpy()
+        used = np.bincount(codes[codes >= 0], minlength=len(column.cat.categories)) > 0
+        return Values(_plain(column.cat.categories[used].to_series()), np.append(used.cumsum() - 1, -1)[codes])
     places, found = pd.factorize(column)   # a value is looked at once, not in each row
     different, order = np.unique(_plain(pd.Series(found)), return_inverse=True)
-    return Values(different, order[places])
+    return Values(different, np.append(order, -1)[places])
 
 
 def _plain(column: pd.Series) -> np.ndarray:

@@ -9,6 +9,7 @@ import numpy as np
 
 from ...core.data.targets import is_continuous
 from ...core.errors import BadInput
+from ...core.identifiers import Crossed
 from ...core.text import listed
 from .table import Table
 
@@ -53,6 +54,12 @@ def target_columns(table: Table, argument: str, given: Any) -> list[Any]:
         return []
     is_list = np.ndim(given) == 1 and tuple(given) not in [*table.frame.columns]
     return [*dict.fromkeys(column_named(table, argument, name) for name in (given if is_list else [given]))]
+
+
+def group_column(table: Table, argument: str, given: Any) -> Any:
+    """The column of the groups, `Crossed` for several, or None."""
+    names = target_columns(table, argument, given)
+    return Crossed(names) if len(names) > 1 else next(iter(names), None)
 
 
 def kind_of_targets(targets: pd.DataFrame, argument: str, kind: str | None) -> str | None:

@@ -40,7 +40,7 @@ class FileForm(FrameForm):
 
 class Roles(TypedDict):
     outcome: NotRequired[str | None]
-    sensitive: NotRequired[str | None]
+    sensitive: NotRequired[str | list[str] | None]
     client: NotRequired[str | None]
 
 

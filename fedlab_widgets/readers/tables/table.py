@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from ...core.errors import BadInput
-from ...core.identifiers import clean, identifiers
+from ...core.identifiers import Crossed, clean, columns_in, combinations, identifiers
 from .cell_formats import typed
 
 if TYPE_CHECKING:
@@ -69,13 +69,15 @@ class Table:
 
     def written(self, names: Iterable[Any]) -> list[pd.Series]:
         """These columns before conversion. Ask for all at once: it may take another pass over the file."""
-        names = list(names)
+        names = [column for name in names for column in columns_in(name)]
         if new := [name for name in dict.fromkeys(names) if name not in self._written]:
             self._written.update(self.as_written(new).items())
         return [self._written[name] for name in names]
 
     def identifiers(self, name: Any, merge: bool = True) -> pd.Series:
         """A column as clients, groups or classes; see `core.identifiers.identifiers`."""
+        if isinstance(name, Crossed):
+            return combinations(map(self.identifiers, name))
         if (name, merge) not in self._identifiers:
             try:
                 self._identifiers[name, merge] = identifiers(self.written([name])[0], merge)
@@ -86,6 +88,7 @@ class Table:
 
     def with_identifiers(self, classes: Iterable[Any], client: Any = None) -> pd.DataFrame:
         """The frame with the columns in `classes` (outcomes and groups) and the client column as identifiers."""
+        classes = [column for name in classes for column in columns_in(name)]
         merged = {name: merge for name, merge in (*((c, True) for c in classes), (client, False)) if name is not None}
         self.written(merged)
         frame = self.frame.copy(deep=False)

@@ -3,7 +3,7 @@
 A schema is plain JSON (`stored_schema` defines it):
 
 - `columns`: for each column that makes features, its categories, or its median, mean and deviation.
-- `roles`: the names of the outcome, sensitive and client columns.
+- `roles`: the names of the outcome, sensitive and client columns. Several sensitive ones are a list.
 - `files`: for each form that the training files had, the encoding, delimiter, header, and number and date formats.
 - `declared`: whether it was agreed on instead of learnt from a file, so that no spelling or format is the known one.
 """
@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from ...core.errors import BadInput
-from ...core.identifiers import PLACEHOLDERS, clean, matcher, spell
+from ...core.identifiers import PLACEHOLDERS, clean, combinations, matcher, spell
 from .cell_formats import Format, Texts, decimal_signs, number_format, parse
 from .csv_encoding import as_utf8
 from .csv_layout import CsvFile
@@ -94,6 +94,12 @@ def role(frame: pd.DataFrame, schema: Schema, which: str, names: Iterable[str]) 
     Values are spelled as in `names` where they match one, and missing values are None.
     """
     name = schema["roles"].get(which)
+    if isinstance(name, (list, tuple)):   # the groups are combinations
+        known = {value for each in names for value in each.split(", ")}
+        columns = [role(frame, {**schema, "roles": {which: each}}, which, known) for each in name]
+        if None in columns:
+            return None
+        frame = combinations(columns).to_frame(name := which)
     if name is None or not (found := find_columns(frame.columns, [name])):
         return None
     find = matcher(names, schema.get("declared", False))

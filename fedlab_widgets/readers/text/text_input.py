@@ -11,7 +11,7 @@ import numpy as np
 from ...core.advice import advice
 from ...core.data.targets import MOST_LABELS, is_continuous
 from ...core.errors import BadInput
-from ...core.identifiers import NUMBER, identifiers, spell
+from ...core.identifiers import NUMBER, combinations, identifiers, spell
 from .. import splits
 from ..tables.split_column import split_column
 from ..tables.table import Table
@@ -63,7 +63,7 @@ def read_corpus(texts: Any, columns: Columns, test: Any = None, format: Format =
 
 def _with_column_names(texts: Any, columns: Columns, format: Format, argument: str) -> Columns:
     """Tell lists of columns from lists with one value per text."""
-    lists = {role: given for role in ("labels", "split_by_time", "split_by_id")
+    lists = {role: given for role in ("labels", "group", "split_by_time", "split_by_id")
              if isinstance(given := getattr(columns, role), (list, tuple)) and 0 < len(given) <= MOST_COLUMNS
              and all(isinstance(name, str) for name in given) and len({*given}) == len(given)}
     if not lists:
@@ -145,6 +145,8 @@ def _settle(corpus: Corpus, role: str, unlabelled: Any) -> None:
     import pandas as pd
 
     given = list(map(_single, corpus.values[role]))
+    if role == "group" and all(isinstance(value, list) and len(value) == len(given[0]) for value in given):
+        given = [name if isinstance(name, str) else None for name in combinations(zip(*given, strict=True))]
     for i, value in enumerate(given):
         if isinstance(value, (list, dict, set)) or role == "labels" and isinstance(
                 listed := structured(value), list) and len(listed) > 1:

@@ -70,7 +70,7 @@ def _rows(plan: Plan, state: RunState, clip: float) -> Iterator[dict[str, Any]]:
         norms = torch.stack([_gradient_norm(plan, state, clients[i], indices[i]) for i in drawn])
         yield {
             "class": world.data.labels[label] if has_classes else "",
-            "group": world.data.groups[group] if len(world.data.groups) > 1 else "",
+            "group": world.data.groups[group] if len(world.data.groups) > 1 and group >= 0 else "",
             "samples": count,
             "clipped": (norms > clip).double().mean().item(),
             "median norm": norms.quantile(0.5).item(),

@@ -20,11 +20,6 @@ if TYPE_CHECKING:
 
 MOST_COLUMNS = 3   # that are crossed: four of two values each are more than ten groups
 RANGES = "4"       # to begin with
-CROSSED = Word(
-    "A further sensitive attribute for an intersectional audit: the groups are the combinations of values. From 2 to "
-    f"{MOST_GROUPS} groups can be compared.",
-    "With sex and race, Black women are a separate group, whose rate neither attribute shows alone.",
-    "Add race to sex: which group is now furthest from the others?")
 CUT = Word(
     f"This column has more than {MOST_GROUPS} distinct numbers, so it is binned. Enter the number of equally populated "
     "bins, or their edges. A bin includes its lower edge and excludes the upper one, except for the last bin.",
@@ -45,10 +40,9 @@ class Groups(w.VBox):
         self.columns = [choice(name, own) for name in names]
         self.ranges = [w.Text(description="Bins", continuous_update=False, layout=own,
                               style={"description_width": ""}) for _ in names]
-        words = [(WORDS["sensitive attribute"], "sensitive "
-                                             "attribute"), *[(CROSSED, "intersect with")] * (MOST_COLUMNS - 1)]
-        self._columns = [explained(column, word, name=name).add_class("fl-field")
-                         for column, (word, name) in zip(self.columns, words, strict=True)]
+        words = ["sensitive attribute", *["intersect with"] * (MOST_COLUMNS - 1)]
+        self._columns = [explained(column, WORDS[name], name=name).add_class("fl-field")
+                         for column, name in zip(self.columns, words, strict=True)]
         self._ranges = [explained(box, CUT, name="bins").add_class("fl-field") for box in self.ranges]
         for column in self.columns:
             column.observe(self._follow, "value")

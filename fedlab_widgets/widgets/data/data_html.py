@@ -59,7 +59,7 @@ def preview(frame: pd.DataFrame, name: str, rows: int = 5) -> str:
 def counts(rows: Values, columns: Values, row_name: str, column_name: str) -> str:
     """How many rows there are of each pair, with sums; counts below 20 are underlined."""
     names, heads = rows.different, columns.different
-    pairs = rows.places * len(heads) + columns.places
+    pairs = (rows.places * len(heads) + columns.places)[(rows.places >= 0) & (columns.places >= 0)]
     table = np.bincount(pairs, minlength=len(names) * len(heads)).reshape(len(names), len(heads))
     body = [[name, *map(_count, line), f"{sum(line):,}"]
             for name, line in zip(names[:MOST_ROWS], table.tolist(), strict=False)]
@@ -71,7 +71,7 @@ def counts(rows: Values, columns: Values, row_name: str, column_name: str) -> st
 
 def means(rows: Values, target: Values, row_name: str, target_name: str) -> str:
     """The number of rows and the mean of a regression target for each client or group."""
-    averages = np.bincount(rows.places, target.each.astype(float)) / rows.counts
+    averages = np.bincount(rows.places + 1, target.each.astype(float))[1:] / rows.counts
     body = [[name, _count(int(n)), significant(mean)]
             for name, n, mean in zip(rows.different[:MOST_MEANS], rows.counts, averages, strict=False)]
     rest = f" The first {MOST_MEANS} of {len(averages):,}." if len(averages) > MOST_MEANS else ""

@@ -48,6 +48,10 @@ WORDS = {
         "receives it. It depends on the application, so you must choose it.",
         "yes for hired, but no for readmitted.",
         "Swap it, and the gap changes sign."),
+    "intersect with": Word(
+        "A further sensitive attribute: the groups are then the combinations of values.",
+        "With sex and race, Black women are a separate group, whose rate neither attribute shows alone.",
+        "Add race to sex: which group is now furthest from the others?"),
     "sensitive attribute": Word(
         "The sensitive attribute defines the groups that are compared. It is not an input of the model, but other "
         "features may still reveal it.",

@@ -80,6 +80,12 @@ def chosen(control: w.Dropdown):
     return None if control.value == NOTHING else control.value
 
 
+def chosen_groups(*controls: w.Dropdown) -> Any:
+    """The sensitive column that is chosen, a list of several, or None."""
+    names = [*dict.fromkeys(name for name in map(chosen, controls) if name is not None)]
+    return names if len(names) > 1 else next(iter(names), None)
+
+
 class Status(w.HTML):
     """One line that says what goes on or what is wrong, and does work on a thread: the page answers meanwhile."""
 

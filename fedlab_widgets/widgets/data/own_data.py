@@ -28,7 +28,7 @@ from ..kit.style import Names
 from . import data_html, guess_columns, text_table
 from .data_html import LOOK
 from .data_texts import HERE, WORDS
-from .file_chooser import FileChooser, Status, choice, chosen, offer, offer_labels, offer_splits
+from .file_chooser import FileChooser, Status, choice, chosen, chosen_groups, offer, offer_labels, offer_splits
 from .photo_folder import PhotoFolder, has_photos
 
 OnTask = Callable[[Arrays, Partition | None], None]
@@ -63,6 +63,7 @@ class YourFile(w.VBox):
 
         self.outcome, self.favourable = choice("Target", wide), choice("Favourable label", wide)
         self.sensitive, self.client = choice("Sensitive attribute", wide), choice("Client column", wide)
+        self.intersect = choice("Intersect with", wide)
         self.kind = choice("Task", wide, options=KINDS)
         self.missing = choice("Missing values", wide, options=MISSING)
         self.split, self.text = choice("Test split", wide), choice("Text column", wide)
@@ -79,10 +80,10 @@ class YourFile(w.VBox):
                                tooltip="Train on this file", layout=w.Layout(width="auto", align_self="flex-start"))
         self.button.on_click(lambda _: self.status.work(self.use, "Preparing the columns …"))
         for control in (self.outcome, self.kind, self.favourable, self.sensitive, self.client, self.missing,
-                        self.split, self.keep, self.text, self.model):
+                        self.split, self.keep, self.text, self.model, self.intersect):
             control.observe(self._chosen, "value")
         named = {"target": self.outcome, "kind of task": self.kind, "favourable label": self.favourable,
-                 "sensitive attribute": self.sensitive,
+                 "sensitive attribute": self.sensitive, "intersect with": self.intersect,
                  "client": self.client, "excluded columns": columns, "missing values": self.missing,
                  "test split": self.split, "keeping a copy": self.keep}
         rows = {name: explained(c, WORDS[name], name=name).add_class("fl-field") for name, c in named.items()}
@@ -90,7 +91,7 @@ class YourFile(w.VBox):
         self._ranking_rows = tuple(rows[name] for name in ("target", "kind of task", "client", "keeping a copy"))
         text = explained(self.text, WORDS["text column"], name="text column").add_class("fl-field")
         model = explained(self.model, WORDS["pretrained model"], name="pretrained model").add_class("fl-field")
-        self._text_rows = (*self._rows[:2], text, model, *self._rows[2:5], rows["keeping a copy"])
+        self._text_rows = (*self._rows[:2], text, model, *self._rows[2:6], rows["keeping a copy"])
         self.choices = w.VBox(self._rows, layout=wide).add_class("fl-roles")
         use = explained(self.button, WORDS["using these data"], name="using these data")
         self.below = w.VBox([self.choices, use, self.status, self.counts],
@@ -169,6 +170,10 @@ class YourFile(w.VBox):
         return self.kind.value == "texts"
 
     @property
+    def _groups(self) -> object:
+        return chosen_groups(self.sensitive, self.intersect)
+
+    @property
     def _ranks(self) -> bool:
         return self.kind.value == "recommendation"
 
@@ -187,11 +192,12 @@ class YourFile(w.VBox):
         files = self.chooser.table.client   # unless it is excluded, it names the clients
         unused = [files] if files is not None and chosen(self.client) is None else []
         split = dict(self.split.value)
-        taken = (chosen(self.outcome), chosen(self.sensitive), chosen(self.client), split.get("split_by_id"))
+        taken = (chosen(self.outcome), *map(chosen, (self.sensitive, self.intersect, self.client)),
+                 split.get("split_by_id"))
         ticked = [c for c, box in self.leave_out.items() if box.value and c not in self._personal]
         unticked = tuple(c for c in self._suggested if not self.leave_out[c].value and c not in taken)
         return {"outcome": chosen(self.outcome), **target, **split, **({"include": unticked} if unticked else {}),
-                "sensitive": chosen(self.sensitive), "client": chosen(self.client), "missing": self.missing.value,
+                "sensitive": self._groups, "client": chosen(self.client), "missing": self.missing.value,
                 "exclude": (*ticked, *unused)}
 
     def _read(self, frame, name: str) -> None:
@@ -202,6 +208,7 @@ class YourFile(w.VBox):
             group = guess_columns.guess(frame, "group", (files,))
             client = guess_columns.guess(frame, "client", (group,)) if files is None else files
             offer(self.sensitive, frame.columns, group, none=True)
+            offer(self.intersect, frame.columns, None, none=True)
             offer(self.client, frame.columns, client, none=True)
             columns = [(str(column), column) for column in frame.columns]
             self.outcome.options = [("Choose…", UNCHOSEN), *columns, ("none", NOTHING)]
@@ -249,7 +256,7 @@ class YourFile(w.VBox):
 
     def _follow(self) -> None:
         """The counts and warnings for what is chosen, or why it cannot be."""
-        roles = {self.outcome.value, self.sensitive.value, self.client.value}
+        roles = {self.outcome.value, self.sensitive.value, self.intersect.value, self.client.value}
         free = [box for name, box in self.leave_out.items() if name not in roles]
         if self._boxes.children != tuple(free):
             self._boxes.children = free
@@ -267,7 +274,7 @@ class YourFile(w.VBox):
         """What the user must still choose, if anything."""
         if self.outcome.value is UNCHOSEN:
             return translate("Choose the target: the column to predict.")
-        compares = self.kind.value in ("classification", "texts") and chosen(self.sensitive) is not None
+        compares = self.kind.value in ("classification", "texts") and self._groups is not None
         if compares and len(self.favourable.options) > 2 and chosen(self.favourable) is None:
             return translate("Choose the favourable label: the class that is good to get.")
         return ""
@@ -289,7 +296,7 @@ class YourFile(w.VBox):
             return f"<p>{html.escape(str(self.plan.report))} Each user is a client.</p>"
         p, tables, notes = self.plan, [], []
         said = [p.report.text()]
-        outcome, group, client = self.outcome.label, chosen(self.sensitive), chosen(self.client)
+        outcome, group, client = self.outcome.label, p.roles["sensitive"], chosen(self.client)
         by_outcome = data_html.means if p.kind == "regression" else data_html.counts
         if client is not None and group is not None and p.kind != "regression":
             tables.append(data_html.counts(p.client, p.group, str(client), str(group)))

@@ -25,7 +25,7 @@ from ...readers.splits import some
 from ..kit.explain import explained
 from ..state.settings.screen_advice import ON_SCREEN
 from .data_texts import WORDS
-from .file_chooser import choice, chosen, offer, offer_labels, offer_splits
+from .file_chooser import choice, chosen, chosen_groups, offer, offer_labels, offer_splits
 from .guess_columns import outcomes
 
 
@@ -54,13 +54,15 @@ class PhotoFolder:
         columns = self._table.columns if self._table else []
         offer(self.target, columns, None, none=True, called="folder names")
         offer(self.sensitive, columns, None, none=True)
+        self.intersect = choice("Intersect with", wide)
+        offer(self.intersect, columns, None, none=True)
         offer(self.client, columns, None, none=True)
         offer_splits(self.split, columns)
         self.favourable = choice("Favourable label", wide)
         self._offer_labels()
         self.target.observe(self._offer_labels, "value")
         named = {"target": self.target, "favourable label": self.favourable}
-        named |= {"sensitive attribute": self.sensitive, "client": self.client}
+        named |= {"sensitive attribute": self.sensitive, "intersect with": self.intersect, "client": self.client}
         self.rows: list[w.Widget] = []
         for name, control in (named | {"test split": self.split}).items() if columns else ():
             control.observe(lambda _: on_edit(), "value")
@@ -88,8 +90,9 @@ class PhotoFolder:
 
     @property
     def _choices(self) -> dict[str, Any]:
-        columns = {"label": chosen(self.target), "group": chosen(self.sensitive), "client": chosen(self.client)}
-        if columns["group"] is not None:
+        group = chosen_groups(self.sensitive, self.intersect)
+        columns = {"label": chosen(self.target), "group": group, "client": chosen(self.client)}
+        if group is not None:
             columns["favourable"] = chosen(self.favourable)
         return {argument: name for argument, name in columns.items() if name is not None} | dict(self.split.value)
 

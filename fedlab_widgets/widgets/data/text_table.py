@@ -6,6 +6,8 @@ import warnings
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
+
 from ...core.errors import BadInput
 from ...parts.task.arrays import Arrays
 from ...parts.task.frame_plan import MOST_LABELS
@@ -49,8 +51,8 @@ def text_task(
     described(frame, text, roles["outcome"])
     tokenizer_of(MODEL, portable_name(MODEL, model))  # so that a refusal names the control
     given = {"column": text, "labels": roles["outcome"], "client": roles["client"], "group": roles["sensitive"]}
-    columns: dict[str, Any] = {role: str(column) for role, column in given.items() if column is not None}
-    used = frame.rename(columns=str)[[*dict.fromkeys(columns.values())]]
+    columns: dict[str, Any] = {role: np.array(name, str).tolist() for role, name in given.items() if name is not None}
+    used = frame.rename(columns=str)[[*dict.fromkeys(np.hstack([*columns.values()]).tolist())]]
     options = {"name": name, "keep_rows": keep_rows, "tokenizer": model, "favourable": roles["favourable"]}
     with warnings.catch_warnings(action="ignore"):  # the lab shows the report
         task = from_texts(used, **columns, **options)

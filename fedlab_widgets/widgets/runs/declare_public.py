@@ -74,7 +74,7 @@ def _public_values(schema: Schema) -> Iterator[tuple[str, str]]:
     """Categories come first, because they are the most likely to reveal someone."""
     yield schema.outcome, ", ".join(schema.labels) or _about(schema.outcome_scale)
     if schema.sensitive:
-        yield schema.sensitive, ", ".join(schema.groups)
+        yield ", ".join(schema.group_columns), ", ".join(schema.groups)
     yield from ((name, ", ".join(values)) for name, values in schema.categories)
     yield from ((name, _about(scale)) for name, scale in schema.numbers)
 

@@ -142,3 +142,10 @@ def _checked(kind: str, loss: Any, metrics: Any, higher_is_better: bool | None) 
         return Options(kind, loss, metrics, higher_is_better).fields(kind, 0)
     except BadInput as error:
         raise PydanticCustomError("worded", "{text}", {"text": str(error).rstrip(".")}) from None
+
+
+def as_choice(sensitive: Any) -> Any:
+    """The name that a built-in table has for a list of sensitive attributes: "sex x race" for ["race", "sex"]."""
+    if not isinstance(sensitive, list | tuple):
+        return sensitive
+    return " x ".join(sorted({*map(str, sensitive)}, reverse=True))
