@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     import pandas as pd  # slow to import
 
 MOST_LABELS = 50
-MOST_GROUPS = 1000  # more are IDs or measurements
+MOST_GROUPS = 1000
 FEWEST_ROWS = 10
 SPLIT_BY = ("split_by_time", "split_by_id")
 FEATURE_BYTES = 8  # a float32 in the task, and another once it is split for a run
@@ -430,8 +430,9 @@ def _check_groups(sensitive: Any, group: Values) -> None:
         raise BadInput(
             f"sensitive = {sensitive!r} has {values}, so there are no groups to compare; choose another column, or none"
         )
-    if len(groups) > MOST_GROUPS:
+    most = min(MOST_GROUPS, max(len(group.places) // 2, FEWEST_ROWS))  # more are IDs or measurements
+    if len(groups) > most:
         raise BadInput(
-            f"sensitive = {sensitive!r} has {len(groups):,} distinct values, but only 2 to {MOST_GROUPS:,} "
+            f"sensitive = {sensitive!r} has {len(groups):,} distinct values, but only 2 to {most:,} "
             "groups can be compared; merge some (for numbers, use pandas.cut), or choose another column"
         )

@@ -47,7 +47,7 @@ def of_events(experiment: Experiment, events: Sequence[Event], name: str = "the 
     favourable = favourable_of(experiment.task, start.groups)
     if len(start.groups) < 2 or favourable is None:
         raise BadInput(f"the task of {name} has no groups or no favourable label to compare; choose task=adult, or "
-                       "give from_arrays a group (from_file: sensitive) and two labels")
+                       "pass group= (for a table, sensitive=) and favourable= with the data")
     names = {c["client"]: c.get("name") or c["client"] for c in start.clients}   # as the data call them, where they do
     clients = [names.get(i, i) for i in last.clients or ()]
     counts, band = client_counts(last), _band(events, last.round) if null_ranges_hold(experiment, start) else None

@@ -72,12 +72,12 @@ def test_dates_are_days_and_decimals_numbers():
 @pytest.mark.filterwarnings("ignore:.*row is left out")
 def test_rows_without_a_role_are_left_out_and_counted():
     frame = people(age=range(12), pay=[None] + [1.0, 2.0] * 5 + [np.inf])
-    frame.loc[0, "hired"] = frame.loc[1, "sex"] = None   # row 0 has no outcome and no pay: it counts as the first
+    frame.loc[0, "hired"] = frame.loc[1, "site"] = None   # row 0 has no outcome and no pay: it counts as the first
     task = fl.from_frame(frame, "hired", sensitive="sex", client="site")
     report = task.report
     assert (report.rows_read, report.rows_used) == (12, 10)
-    assert report.dropped == {"no value in hired (the outcome column)": 1, "no value in sex (the sensitive column)": 1}
-    assert report.missing == {"hired": 1, "sex": 1, "pay": 2}   # an infinite value is no value
+    assert report.dropped == {"no value in hired (the outcome column)": 1, "no value in site (the client column)": 1}
+    assert report.missing == {"hired": 1, "site": 1, "pay": 2}   # an infinite value is no value
     assert "1 row is left out: no value in hired" in report.text() and task.shape == (10, 3)
     frame = pd.concat([frame, people(age=range(12), pay=1.0)], ignore_index=True)
     report = fl.from_frame(frame, "hired", sensitive="sex", client="site", missing="drop").report
@@ -125,8 +125,8 @@ def test_what_cannot_be_is_refused_by_name(how, said):
 
 
 def test_too_few_rows_and_too_many_texts():
-    with pytest.raises(fl.BadInput, match="9 of 12 rows can be used, .*; 3 rows: no value in sex"):
-        fl.from_frame(people(age=range(12), sex=[None] * 3 + ["f"] * 9), "hired", sensitive="sex")
+    with pytest.raises(fl.BadInput, match="9 of 12 rows can be used, .*; 3 rows: no value in site"):
+        fl.from_frame(people(age=range(12), site=[None] * 3 + ["a"] * 9), "hired", client="site")
     many = pd.DataFrame({"y": [0, 1] * 101, "town": [f"t{i // 2}" for i in range(202)]})
     with pytest.raises(fl.BadInput, match="'town' has 101 distinct text values .* at most 100"):
         fl.from_frame(many, "y")

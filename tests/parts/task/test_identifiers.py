@@ -44,7 +44,7 @@ def test_values_keep_their_spelling(seed, tmp_path):
     frame = pd.DataFrame({role: [disguised(v, rng) if noisy else v for v in values] for role, values in truth.items()})
     frame = frame.assign(x=range(42), p=frame.y)
     for i, role in enumerate(truth):
-        frame.loc[i, role] = None
+        frame.loc[i, [role, "client"]] = None   # a sample without a group would be kept
     roles, path = {"sensitive": "group", "client": "client", "exclude": "p", "test": 0}, tmp_path / "table"
     text = frame.to_csv(index=False, sep=rng.choice(",;\t"))
     path.write_bytes(frame.to_parquet() if source == "parquet" else text.encode())
@@ -115,12 +115,12 @@ def test_an_ordered_category_keeps_its_order(seed):
     assert told.groups == told.clients == names
 
 
-def test_ranges_and_the_default_favourable_class_follow_the_order():
+def test_ranges_follow_the_order_which_makes_no_class_favourable():
     grade = pd.Categorical(["low", "high"] * 12, ["low", "high"], ordered=True)
     frame = table(y=grade, age=pd.cut(range(1, 25), [0, 5, 10, 24]))
     task = fl.from_frame(frame, "y", sensitive="age")
-    assert task.groups == ("(0, 5]", "(5, 10]", "(10, 24]") and task.labels[task.favourable] == "high"
-    told = fl.audit(frame.assign(c="a"), prediction="y", group="age", client="c")
+    assert task.groups == ("(0, 5]", "(5, 10]", "(10, 24]") and task.favourable is None
+    told = fl.audit(frame.assign(c="a"), prediction="y", group="age", client="c", favourable="high")
     assert told.groups == task.groups and told.labels[told.favourable] == "high"
 
 

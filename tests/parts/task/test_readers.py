@@ -96,7 +96,7 @@ def test_the_withheld_attribute_is_absent_and_the_other_stays(sensitive, other):
 
 
 def test_an_unknown_sensitive_attribute_is_refused():
-    with pytest.raises(ValueError, match="one of sex, race, sex x race, age, not 'shoe'"):
+    with pytest.raises(ValueError, match="one of sex, race, sex x race, age, .*not 'shoe'"):
         read_adult("shoe")
 
 

@@ -241,7 +241,8 @@ def test_a_row_with_an_empty_cell_is_left_out_with_a_warning(read, column, folde
     task, said = warnings_of(
         lambda: read(table, "ill", folder, group="sex", client="site", split_by_id="patient", test=0)
     )
-    assert task.load().y.tolist() == [*TABLE.ill.drop(5)] and said
+    trains = column == "sex" and read.__name__ in ("from_frame", "from_file", "from_arrays")
+    assert task.load().y.tolist() == [*TABLE.ill.drop([] if trains else 5)] and said
 
 
 def test_rows_without_an_image_and_images_without_a_row_are_left_out(folder, refused):
@@ -289,7 +290,11 @@ def test_a_gap_in_a_list_or_a_field_is_no_name(gap, argument, row):
         fl.from_datasets(TensorDataset(torch.tensor(X), torch.tensor(TABLE.ill)), test=0, **{argument: names}),
         fl.from_datasets(samples, test=0, **{argument: "name"}),
     ]
-    assert [task.load().index.tolist() for task in tasks] == [[*TABLE.index.drop(row)]] * 3
+    kept = [[*TABLE.index.drop(row)]] * 3
+    if argument == "group":
+        kept[0] = [*TABLE.index]
+        assert tasks[0].load().group[row] == -1
+    assert [task.load().index.tolist() for task in tasks] == kept
 
 
 def test_a_dataset_with_nan_inputs_is_warned_about():
