@@ -36,6 +36,7 @@ def test_four_hospitals_are_uploaded_and_the_saved_model_predicts_alike(notebook
     page.page.get_by_role("textbox", name="Column names").fill(NAMES)
     page.page.keyboard.press("Enter")
     page.page.get_by_role("combobox", name="Target").select_option(label="num")
+    page.page.get_by_role("combobox", name="Favourable label").select_option(label="0")
     page.page.get_by_text("Rows by client and sex").wait_for()
     page.page.get_by_text("Rows by sex and num").wait_for()
     page.page.get_by_text("920 rows were read").first.wait_for()

@@ -44,7 +44,7 @@ def test_values_keep_their_spelling(seed, tmp_path):
     frame = pd.DataFrame({role: [disguised(v, rng) if noisy else v for v in values] for role, values in truth.items()})
     frame = frame.assign(x=range(42), p=frame.y)
     for i, role in enumerate(truth):
-        frame.loc[i, [role, "client"]] = None   # a sample without a group would be kept
+        frame.loc[i, role] = frame.loc[i, "client"] = None   # a sample without a group would be kept
     roles, path = {"sensitive": "group", "client": "client", "exclude": "p", "test": 0}, tmp_path / "table"
     text = frame.to_csv(index=False, sep=rng.choice(",;\t"))
     path.write_bytes(frame.to_parquet() if source == "parquet" else text.encode())

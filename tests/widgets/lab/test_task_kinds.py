@@ -158,6 +158,7 @@ def test_regression_from_a_table(tmp_path):
     assert "price by sex" in panel.counts.value and "<b>" not in panel.counts.value
     panel.use()
     panel.outcome.value = "stars"
+    panel.favourable.value = 4
     panel.use()
     panel.kind.value = "regression"
     panel.use()
