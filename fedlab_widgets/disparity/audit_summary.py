@@ -219,7 +219,7 @@ def _words(audit, fewer) -> str:
     if audit.truth_known and min(labelled[side.group].sum(1).min() for side in (r.gap.first, r.gap.second)) < LEAST:
         said.remove(in_data(r))
     if withheld:   # the other pairs may include these groups
-        said = [line for line in said if line not in other_pairs(r)]
+        said = [line for line in said if line not in other_pairs(r.pairs)]
     if fewer:   # who was not counted, and why, are small numbers
         said[said.index(r.message[-1])] = r.message[-1].split(" (")[0].rstrip(".") + "."
     return listed([*said, *notes])

@@ -137,7 +137,7 @@ def test_clients_out_of_step_go_by_the_sums_that_they_were_last_sent():
     ({"encode": "top_k"}, "encode = TopK would distort; set encode to 'Uncompressed'"),
     ({"task": table(groups=1)}, "needs two groups, and task = arrays has 1"),
     ({"task": table(groups=3)}, "needs two groups, and task = arrays has 3"),
-    ({"task": table(labels=3)}, "has no favourable label; .*favourable="),
+    ({"task": table(labels=3)}, "has no favourable label; say which of '0', '1' and '2'"),
     ({"local": {"part": "online_forest", "weight": -1}}, "local.weight = -1"),
     ({"net": {"part": "oblique_forest", "depth": 9}}, "net.depth = 9"),
     ({"net": {"part": "oblique_forest", "depth": 0}}, "net.depth = 0"),

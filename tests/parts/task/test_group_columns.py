@@ -9,6 +9,7 @@ from torch.utils.data import TensorDataset
 import fedlab_widgets as fl
 from fedlab_widgets.parts.task.arrays import same_data
 from fedlab_widgets.widgets.data.own_data import YourFile
+from fedlab_widgets.widgets.state.settings.partition_preview import Preview
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 
@@ -70,6 +71,12 @@ def test_samples_without_a_group_train_and_are_never_evaluated():
     assert np.array_equal(grouped.predict_proba(GAPS), plain.predict_proba(GAPS))
     for on in ("test", "validation"):
         assert 0 < len(grouped.predict(on=on).targets) < 0.8 * len(plain.predict(on=on).targets)
+
+
+def test_the_lab_shows_them_at_their_clients_but_in_no_group():
+    task = fl.from_frame(GAPS, "y", sensitive="sex", test=0)
+    shown = Preview.of(fl.Experiment(task=task, partition=fl.ByGroup(clients=2)))
+    assert shown.sizes.sum() == 600 and shown.groups.sum(0).tolist() == GAPS.groupby("sex").size().tolist()
 
 
 def test_a_run_of_0_9_finds_its_samples_which_all_had_a_group():

@@ -87,10 +87,11 @@ def _dealt(task, partition, seed: int, public_rows: int) -> Preview:
         assigned = owner >= 0
         training = data.training_rows
         assigned[training[torch.cat(set_aside(public_rows, 0, len(training), seed))]] = False
-        held = ((owner * G + data.group) * L + targets)[assigned].bincount(minlength=K * G * L).view(K, G, L)
+        cell = owner * (G + 1) + data.group + 1   # samples without a group come first
+        held = (cell * L + targets)[assigned].bincount(minlength=K * (G + 1) * L).view(K, G + 1, L)
         of = torch.arange(clients) % K   # each client's holding
         copies, mix = torch.bincount(of, minlength=K)[:, None], held.flatten(1).double()
-        found = Preview(held.sum((1, 2))[of], held.sum(1)[of, :len(labels)], held.sum(2)[of], labels, data.groups,
+        found = Preview(held.sum((1, 2))[of], held.sum(1)[of, :len(labels)], held.sum(2)[of, 1:], labels, data.groups,
                         apart(mix, copies)[of], int(held.sum()),
                         client_names(partition, data), _idle(partition, rows_of(task)), L * G > 1)
     if not partition.splits_columns:
