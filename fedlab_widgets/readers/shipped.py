@@ -146,7 +146,7 @@ def data_folder() -> Path:
 def crossed(attributes: list[tuple[np.ndarray, tuple[str, ...]]]) -> tuple[np.ndarray, tuple[str, ...]]:
     """The codes and names of all combinations of attributes, from those of each."""
     codes, names = zip(*attributes, strict=True)
-    return np.ravel_multi_index(codes, [*map(len, names)]), tuple(map(", ".join, product(*names)))
+    return np.asarray(np.ravel_multi_index(codes, [*map(len, names)])), tuple(map(", ".join, product(*names)))
 
 
 def read_adult(sensitive: str = "sex", withhold: bool = True) -> Table:

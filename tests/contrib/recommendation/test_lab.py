@@ -18,7 +18,8 @@ def test_the_file_panel_recognises_interactions_and_can_be_overruled(clicks, tas
     panel.client.index = 0
     assert panel.button.disabled and "needs a column of users" in panel.status.value
     panel.kind.value = "classification"
-    assert (panel.kind.value, panel.outcome.description, len(panel.choices.children)) == ("classification", "Target", 10)
+    assert (panel.kind.value, panel.outcome.description) == ("classification", "Target")
+    assert len(panel.choices.children) == 10
 
 
 @pytest.mark.slow
