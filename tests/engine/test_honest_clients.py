@@ -67,6 +67,7 @@ def as_stored_earlier(run):
     return fl.open_run(run.path)
 
 
+@pytest.mark.filterwarnings("ignore:version 0.9.0")
 def test_a_stored_run_keeps_its_values_and_resumes_unless_they_stop_it_early(tmp_path, refused):
     run = as_stored_earlier(fl.run(experiment(), tmp_path / "plain", progress=False))
     assert run.history.worst_client.iloc[-1] == run.clients.accuracy[2]

@@ -340,7 +340,7 @@ def _feature_columns(
     widths = {name: len(kind.features) for name, kind in kinds.items()}
     if not (features := sum(widths.values())):
         fix = f"keep one that seems to identify persons with include={[*personal]}"
-        fix = advice("include", fix, columns=listed(map(repr, personal)))
+        fix = advice("include", fix, columns=", ".join(map(repr, personal)))
         raise BadInput("no feature columns are left; exclude fewer columns" + (f", or {fix}" if personal else ""))
     widest = [f"{name!r} makes {widths[name]}" for name in sorted(widths, key=lambda name: -widths[name])[:3]]
     work = f"training on {len(rows):,} rows of {features:,} features"

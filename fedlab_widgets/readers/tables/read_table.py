@@ -10,7 +10,6 @@ from io import BytesIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ...core.advice import advice
 from ...core.errors import BadInput
 from .cell_formats import SOME, decimal_signs, has_decimal_comma, is_text, typed
 from .csv_encoding import MARKS, as_utf8
@@ -135,9 +134,8 @@ def _csv(content: Content, names: Sequence[str] | None, encoding: str | None, sh
          decimal: str, semicolons: bool) -> Table:
     raw, encoding, notes = as_utf8(content.raw, content.name, None if content.is_workbook else encoding)
     if names is None and LIBSVM.match(raw, endpos=HEAD):
-        raise BadInput(f"{content.name} is in LIBSVM format (label index:value …); "
-                       + advice("libsvm", "call fl.from_arrays(*sklearn.datasets.load_svmlight_file(path)), or for "
-                                "several use load_svmlight_files and pass client="))
+        raise BadInput(f"{content.name} is in LIBSVM format (label index:value …); save it as a CSV file with one "
+                       "column per feature, or read it as arrays with scikit-learn's load_svmlight_file")
     file = CsvFile(raw, content.name, width=len(names or ()), semicolons=semicolons)
     file.name_columns(names, numbered)
     cells = file.read()

@@ -33,7 +33,6 @@ ON_SCREEN: Wordings = {
     "columns": "rename the columns, or leave that table out",
     "images": "Photos need one subfolder for each class.",
     "label": "add one table with their file names and classes to the folder, and choose its column under Target",
-    "libsvm": "save it as a CSV file with one column per feature",
     "unlabelled": "if it does, delete those rows from the file",
     "no control": "",
     "bins": "choose a column with fewer values",
