@@ -67,6 +67,13 @@ class PersonTable:
         person = np.unique(self.person[kept], return_inverse=True)[1]
         return replace(self, cells=self.cells[:, kept], person=person, strata=strata)
 
+    def sizes(self, pooled: int) -> np.ndarray:
+        """The number of persons [place, group], where a place is so many neighbouring clients."""
+        cells = np.unique([self.cells[CLIENT] // pooled, self.cells[GROUP], self.person], axis=1)
+        found = np.zeros((math.ceil(self.shape[CLIENT] / pooled), self.shape[GROUP]), int)
+        np.add.at(found, tuple(cells[:2]), 1)
+        return found
+
     def effective_shares(self, favourable: int | None, by: Sequence[int], among: str = "") -> np.ndarray:
         """The effective sample size of each rate, as a share of its samples.
 

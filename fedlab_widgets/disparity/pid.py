@@ -30,7 +30,7 @@ import numpy as np
 
 from ..readers.user_arrays import as_array
 from .persons import PersonTable
-from .pid_solver import ATOMS, atoms_any, atoms_binary, parts_from
+from .pid_solver import ATOMS, UNSURE, atoms_any, atoms_binary, parts_from
 
 __all__ = ["Band", "Disparity", "atoms_binary", "band", "chance", "decompose"]
 
@@ -298,8 +298,9 @@ def furthest(band):
     inside, over_all, people = map(band, SHUFFLES)
     further = {name: max(one, people[name], key=lambda ends: ends[1])
                for name, one in (("redundant", over_all["global_disparity"]), ("masked", inside["masked"]))}
-    return Band({"redundant": further["redundant"], "unique": inside["unique"], "masked": further["masked"]},
-                inside.draws, inside.level)
+    ends = {"redundant": further["redundant"], "unique": inside["unique"], "masked": further["masked"]}
+    # A part that is zero but for the solver's rounding must not exceed its range.
+    return Band({name: (low, max(high, UNSURE)) for name, (low, high) in ends.items()}, inside.draws, inside.level)
 
 
 def _corrected(plug):

@@ -90,13 +90,28 @@ class Panel:
     @cached_property
     def dots(self) -> dict[str, Rates]:
         """The groups at each place, by subset. The rate is NaN where there is no dot."""
-        counts = self.predictions.counts
         found = {}
-        for among, each in self._rates(np.add.reduceat(counts, range(0, len(counts), self.pooled))).items():
-            rate = np.where((each.people >= self.least_people) & self.shows_clients, each.rate, np.nan)
+        for among, each in self._places.items():
+            rate = np.where((self.persons(among) >= self.least_people) & self.shows_clients, each.rate, np.nan)
             # All digits of a rate would give its denominator.
             found[among] = Rates(each.people, rate if self.shows_sizes else rate.round(2))
         return found
+
+    @cached_property
+    def _places(self) -> dict[str, Rates]:
+        counts = self.predictions.counts
+        return self._rates(np.add.reduceat(counts, range(0, len(counts), self.pooled)))
+
+    def persons(self, among: str) -> np.ndarray:
+        """How many persons [place, group] the samples of a dot belong to."""
+        if (persons := self.predictions.persons) is None:
+            return self._places[among].people
+        return persons.among(self.predictions.favourable, [among]).sizes(self.pooled)
+
+    def place_name(self, place: int) -> str:
+        """The client of a dot, or the first and the last of those that it pools."""
+        names = self.clients[place * self.pooled : (place + 1) * self.pooled]
+        return names[0] if len(names) == 1 else f"{names[0]}–{names[-1]}"
 
     @property
     def has_dots(self) -> bool:
@@ -268,7 +283,7 @@ def _clients(panel: Panel, area: _Area) -> Iterator[Mark]:
         largest = np.clip(1.2 * area.wide / count, 3, 12)
         sizes = np.maximum(largest * np.sqrt(shares), min(4, largest)).round().astype(int) * is_shown
         has_tips = is_shown.sum() <= MOST_TIPS
-        opacities = np.where(each.people >= FEW, 1.0, 2 * PALE)
+        opacities = np.where(panel.persons(among) >= FEW, 1.0, 2 * PALE)
         styles = {(sizes[i, g], opacities[i, g], g) for i, g in np.argwhere(is_shown)}
         for size, opacity, group in sorted(styles, reverse=True):
             places = np.flatnonzero((sizes[:, group] == size) & (opacities[:, group] == opacity)).tolist()
@@ -284,9 +299,7 @@ def _clients(panel: Panel, area: _Area) -> Iterator[Mark]:
 
 
 def _dot_tip(panel: Panel, dots: Rates, place: int, group: int) -> str:
-    names = panel.clients[place * panel.pooled : (place + 1) * panel.pooled]
-    where = names[0] if len(names) == 1 else f"{names[0]}–{names[-1]}"
-    who = f"{translate('client {number}', number=where)}, {panel.predictions.groups[group]}"
+    who = f"{translate('client {number}', number=panel.place_name(place))}, {panel.predictions.groups[group]}"
     return _tip(panel, who, dots.rate[place, group], dots.people[place, group])
 
 

@@ -3,6 +3,7 @@
 import numpy as np
 import pytest
 
+from fedlab_widgets.disparity import pid
 from fedlab_widgets.disparity.persons import PersonTable
 from fedlab_widgets.disparity.predictions import ATOMS, Predictions
 from fedlab_widgets.disparity.reading import read
@@ -67,3 +68,9 @@ def test_false_alarms_are_near_five_percent_and_a_real_disparity_is_found(sizes,
     power = np.mean([*map(exceeds, unfair)])
     print(f"null range {alarms:.1%}, gap {gaps:.1%}, power {power:.0%}")
     assert 0.015 <= alarms <= 0.09 and gaps <= 0.08 and power >= 0.9
+
+
+def test_no_part_exceeds_its_null_range_by_rounding_alone():
+    # Each client has one group, so nothing can be unique, and permutations within a client change nothing.
+    counts = np.einsum("gs,gy->gys", np.eye(3, dtype=int), [[40, 10], [25, 25], [13, 37]])
+    assert pid.decompose(counts).unique < pid.chance(counts)["unique"][1] < 1e-5

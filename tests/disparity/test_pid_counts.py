@@ -139,7 +139,7 @@ def test_nothing_to_tell(values, groups, monkeypatch):
     for counts in (constant, lonely):
         found = decompose(counts)
         np.testing.assert_allclose(values(found)[[0, 1, 2, 4, 5]], 0, atol=1e-12)
-        assert found.gap <= 1e-12 and found.band["masked"][1] < 1e-12
+        assert found.gap <= 1e-12 and found.band["masked"][1] <= 1e-6
 
 
 def test_clients_with_one_group_have_no_local_disparity():

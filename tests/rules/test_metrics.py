@@ -29,7 +29,8 @@ X = (np.eye(3)[CLASS] * np.where(SITE == 3, 9, 1.5)[:, None] + RNG.normal(size=(
 TARGETS = {"binary": np.where(CLASS == 0, "attack", "normal"), "multiclass": CLASS, "one of three": CLASS,
            "multilabel": np.c_[CLASS == 0, CLASS > 0, np.zeros(480)].astype("float32"),
            "regression": 1000 + 10.0 * (CLASS == 1)}
-OPTIONS = {"binary": {"positive": "attack"}, "one of three": {"positive": 2}, "regression": {"kind": "regression"}}
+OPTIONS = {"binary": {"positive": "attack", "favourable": "normal"}, "one of three": {"positive": 2},
+           "regression": {"kind": "regression"}}
 CLASSES = ("f1", "precision", "recall", "jaccard")
 
 

@@ -84,7 +84,8 @@ def check_dropped_rows(how, _):
         return set(fl.from_frame(frame.assign(id=np.arange(N) // 2), "y", **how, **more).load().index.tolist())
 
     gaps = table().assign(lab=np.where(np.arange(N) < 7, np.nan, GROUP))
-    assert trained(gaps, missing="drop") == trained(gaps, sensitive="lab") == trained(table()) - set(range(7))
+    assert trained(gaps, missing="drop") == trained(table()) - set(range(7))
+    assert trained(gaps, sensitive="lab") == trained(table())
 
 
 def check_copies(_):

@@ -25,7 +25,7 @@ def assert_recorded(run, found):
 @pytest.mark.parametrize(
     "y, options, net",
     [
-        (SIGN + 1, {"metrics": ["roc_auc", "f1", matthews_corrcoef]}, "logistic"),
+        (SIGN + 1, {"metrics": ["roc_auc", "f1", matthews_corrcoef], "positive": 2}, "logistic"),
         (np.array(["no", "yes"])[SIGN], {"loss": nn.CrossEntropyLoss(label_smoothing=0.2)}, "logistic"),
         (SIGN, {"loss": nn.BCELoss()}, nn.Sequential(nn.Linear(3, 1), nn.Sigmoid())),
         (SIGN, {"loss": nn.NLLLoss(), "metrics": ["log_loss"]}, nn.Sequential(nn.Linear(3, 2), nn.LogSoftmax(1))),

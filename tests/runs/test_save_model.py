@@ -67,7 +67,7 @@ def test_thresholds_follow_the_sensitive_column_of_a_file(tmp_path, refused, mon
     gaps = [abs(np.mean(found[second] == "ja") - np.mean(found[~second] == "ja")) for found in (predicted, unfair)]
     assert gaps[0] < 0.05 and gaps[1] > 0.4
     refused(lambda: run.predict(frame.drop(columns="code")), "threshold for each group", "sensitive column")
-    refused(lambda: run.predict(frame.assign(code=frame.code.mask(frame.index == 4))), "not one of the task's", "row 5")
+    refused(lambda: run.predict(frame.assign(code=frame.code.mask(frame.index == 4, 77))), "not one of the", "row 5")
     monkeypatch.setattr(sys, "argv", [str(run.save_model(tmp_path / "model") / "new_rows.py"), str(file)])
     capsys.readouterr()
     runpy.run_path(sys.argv[0], run_name="__main__")

@@ -43,7 +43,7 @@ class Shares(NamedTuple):
 
     def key(self) -> tuple[str, int]:
         """The key and its height, with names shortened to fit three rows."""
-        for room in (150, 100, 70, 55, 40):
+        for room in (150, 100, 85, 70, 55, 40):
             entries = zip(self.colours, fitted(self.names, room), strict=True)
             drawn, height = key(tuple((path(disc(0, 5), colour), name) for colour, name in entries), 10, KEY_RIGHT)
             if height <= 3 * ROW:

@@ -34,6 +34,7 @@ from ...readers.tables.table import Table
 from ...readers.tables.table_limits import require_memory
 from ...readers.unlabelled import is_unlabelled, marker_notes
 from .frame_rows import AllRows
+from .table_encoding import ungrouped_note
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import
@@ -221,6 +222,7 @@ def plan(
                 notes.append(signs[key])
                 by[key] = False
     by |= {key: how[used.mask] for key, how in given.items()}
+    notes += _ungrouped(group)
     notes += spelling_notes(by["split_by_id"]) if "split_by_id" in given else ()
 
     trained = holder if mask is None or holder is None else values_of(columns["client"][used.mask & ~mask])
@@ -372,6 +374,11 @@ def _lost_clients(table: Table, used: np.ndarray) -> Iterator[str]:
     if table.client is not None:
         left = table.frame[table.client][used].value_counts()
         yield from (f"no row of {client} can be used, so it is not a client" for client in left.index[left == 0])
+
+
+def _ungrouped(group: Values | None) -> Iterator[str]:
+    if group is not None and (count := int((group.places < 0).sum())):
+        yield ungrouped_note(count)
 
 
 def _doubts(role: str, name: Any, values: Values, column: pd.Series) -> Iterator[str]:

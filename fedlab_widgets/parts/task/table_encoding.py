@@ -67,7 +67,7 @@ def encode(split: Split, splitting: Splitting, options: Options, favourable: Any
     if names["y"] and "test" in rows:
         notes += array_fields.unseen_classes(rows["y"], rows["test"], names["y"])
     if ungrouped := int((rows["group"] < 0).sum()):
-        notes.append(f"samples without a group ({ungrouped:,}) train, but count in no metric or mitigation")
+        notes.append(ungrouped_note(ungrouped))
     notes += leak_notes(samples, splitting, rows["y"], split.validation is not None)
     notes += marker_notes(names["y"], splitting.unlabelled)
     fields |= array_fields.named_classes(favourable, options.positive, names["y"])
@@ -127,6 +127,10 @@ def _sorted_codes(
         rows["client"] = np.full(len(samples), -1, dtype=np.int64)
         rows["client"][trained], names["client"] = array_fields.encoded(samples.client[trained])
     return rows, names, fields
+
+
+def ungrouped_note(count: int) -> str:
+    return f"samples without a group ({count:,}) train unless they are held out, and count in no metric or mitigation"
 
 
 def _group_codes(values: np.ndarray) -> tuple[np.ndarray, tuple[str, ...]]:

@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from ...core.language import numerals, translate
 from ...disparity.explanation import MARGIN
+from ...disparity.pid_solver import UNSURE
 from ...parts.evaluate.decomposition import ATOMS
 from ..report.predictions import group_counts
 from ..report.run_metrics import Metric, column_of
@@ -89,7 +90,7 @@ def _kind_of_disparity(record: Record, round: int) -> str:
     excesses = {}
     for atom in ATOMS:
         value, low, high = (record.value(atom + suffix, round) for suffix in ("", "_lo", "_hi"))
-        if value - high > MARGIN * (high - low):
+        if value - high > max(MARGIN * (high - low), UNSURE):
             excesses[atom] = value - high
     return max(excesses, key=excesses.__getitem__, default="")
 

@@ -44,7 +44,7 @@ class FinalModel:
     row_shape: list[int]               # of one sample; empty if it varies
     select: Callable[[Any], Tensor]    # finds the prediction among the outputs of `net`
     schema: dict[str, Any] | None      # of the training table, or None
-    offsets: Tensor | None             # the decision thresholds of each group, for `with_thresholds`
+    offsets: Tensor | None             # for `with_thresholds`: those of each group, then zeros for samples in none
     description: str
     round: int
     custom: bool = False               # whether the model is the user's, and so may return probabilities
@@ -126,4 +126,5 @@ def _offsets(folder: RunFolder, checkpoint: str, e: Experiment, start: Started, 
     if not alike and client not in ids:
         raise BadInput(f"client = {client}: each evaluation client has its own thresholds; "
                        + advice("client", f"choose one, as in client={ids[0]}"))
-    return each[0 if alike else ids.index(client)].view(len(start.groups), -1).clone()
+    by_group = each[0 if alike else ids.index(client)].view(len(start.groups), -1)
+    return torch.cat([by_group, torch.zeros_like(by_group[:1])])

@@ -22,6 +22,7 @@ import numpy as np
 
 HERE = Path(__file__).parent
 BATCH_VALUES = 2**20   # input values in one batch
+MISSING = ("None", "nan", "<NA>")
 # The modules that are exported beside this file, and where they are in FedLab Widgets.
 IN_PACKAGE = {"label_scores": "...contrib.prompts.label_scores",
               "image_files": "...readers.images.image_files",
@@ -124,7 +125,7 @@ def prepared(x: Any, schema: Any, group: Any, names: list[str] | None) -> tuple[
 
 
 def group_indices(group: Any, names: list[str], samples: int) -> np.ndarray:
-    """The index into `names` of each sample's group. Raises ValueError unless every sample has a known group."""
+    """The index into `names` of each sample's group; len(names) for none. Raises ValueError for an unknown group."""
     if group is None:
         raise ValueError(f"this model has a decision threshold for each group ({', '.join(names)}), and x does not say "
                          "which group each sample is in; include the sensitive column, or pass group=")
@@ -134,10 +135,10 @@ def group_indices(group: Any, names: list[str], samples: int) -> np.ndarray:
     find = _helper("table_reader.identifiers").matcher(names)
     found = {value: find(value) for value in dict.fromkeys(given)}
     for row, value in enumerate(given):
-        if found[value] is None:
+        if found[value] is None and str(value) not in MISSING:
             raise ValueError(f"group = {value!r:.60} is not one of the task's groups; use {' or '.join(names)} in row "
                              f"{row + 1}")
-    return np.array([names.index(found[value]) for value in given], dtype=np.int64)
+    return np.array([[*names, None].index(found[value]) for value in given], dtype=np.int64)
 
 
 def _outputs(folder: Path, inputs: list[Any], batch: int | None) -> np.ndarray:

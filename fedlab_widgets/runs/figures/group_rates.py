@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from numbers import Integral
 from typing import Any
@@ -9,7 +10,7 @@ from typing import Any
 from ...core.errors import BadInput
 from ...core.events import Evaluated, Event, Started, Stopped
 from ...disparity.predictions import ATOMS
-from ...disparity.rates_chart import Panel, Rates, rates_chart
+from ...disparity.rates_chart import Panel, rates_chart
 from ...drawing.chart import Chart
 from ...experiments.experiment import Experiment
 from ..report.predictions import group_counts, null_ranges_hold, of_events
@@ -52,16 +53,16 @@ def _nearest_null_ranges(evaluations: Sequence[Evaluated], round: int) -> dict[s
 
 
 def rates(run: StoredRun, round: int | None = None) -> tuple[Chart, list[dict[str, Any]]]:
-    """The chart of a round, by default the last, and a row for each group overall and at each client."""
+    """The chart of a round, by default the last, and a row for each of its lines and dots."""
     if round is not None and (isinstance(round, bool) or not isinstance(round, Integral) or round > len(run.rows)):
         raise BadInput(f"round = {round!r} must be an integer from 1 to {len(run.rows)}")
     panel = panel_of(run.experiment, run.events, round)
-    found = panel.predictions
-    by_client = Rates.of(found.counts, found.favourable, "")
-    places = [("all", *panel.lines[""]), *zip(panel.clients, *by_client, strict=True)]
+    dots = panel.dots[""]
+    places = [("all", *panel.lines[""]), *zip(map(panel.place_name, range(len(dots.rate))), *dots, strict=True)]
     rows = [
         {"client": client, "group": group, "n": n, "selection rate": rate}
         for client, people, each in places
-        for group, n, rate in zip(found.groups, people, each, strict=True)
+        for group, n, rate in zip(panel.predictions.groups, people, each, strict=True)
+        if not math.isnan(rate)
     ]
     return rates_chart([panel]), rows

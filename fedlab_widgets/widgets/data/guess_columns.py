@@ -21,6 +21,7 @@ NAMES = {   # words that names of columns are made of
     "group": {"sex", "gender", "race", "ethnicity", "ethnic", "group", "religion", "nationality", "disability"},
     "client": {"client", "site", "hospital", "clinic", "bank", "branch", "school", "centre", "center", "region",
                "state", "city", "company", "office", "ward", "district", "university", "user", "subject"}}
+IDENTIFYING = {"id", "name", "code", "number", "no"}
 USERS = {"user", "customer", "visitor", "member"}
 ITEMS = {"item", "product", "movie", "book", "song", "article", "page"}
 
@@ -31,6 +32,8 @@ def guess(frame: pd.DataFrame, role: str, taken: tuple = ()) -> object | None:
             "group": lambda n: 2 <= n <= MOST_GROUPS, "client": lambda n: 2 <= n <= max(2, len(frame) // 10)}[role]
     free = {c: _different(frame[c]) for c in frame.columns if c not in taken}
     rivals = NAMES["prediction"] if role == "outcome" else set()   # "predicted income" is no outcome
+    if role == "client":   # "hours per school day" names no school
+        free = {name: n for name, n in free.items() if words_in(name) <= NAMES["client"] | IDENTIFYING}
     for name, n in free.items():
         if words_in(name) & NAMES[role] and not words_in(name) & rivals and fits(n):
             return name

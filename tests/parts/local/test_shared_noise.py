@@ -210,8 +210,8 @@ def test_the_audit_catches_one_missing_share_of_ten(shared, monkeypatch):
     e, noise = shared.changed(rounds=3), PrivateSGD._noise
     assert fl.audit_privacy(e).verdict == "consistent"
 
-    def without_first_share(local, world, sizes):
-        return noise(local, world, sizes) * (torch.arange(len(sizes)) > 0)
+    def without_first_share(local, world, ids, sizes):
+        return noise(local, world, ids, sizes) * (torch.arange(len(sizes)) > 0)
 
     monkeypatch.setattr(PrivateSGD, "_noise", without_first_share)
     assert fl.audit_privacy(e.changed(encode="uncompressed")).verdict == "contradicted"

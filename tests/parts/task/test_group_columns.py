@@ -73,6 +73,16 @@ def test_samples_without_a_group_train_and_are_never_evaluated():
         assert 0 < len(grouped.predict(on=on).targets) < 0.8 * len(plain.predict(on=on).targets)
 
 
+def test_thresholds_leave_the_decision_for_a_sample_without_a_group(tmp_path):
+    run = trained(fl.from_frame(GAPS, "y", sensitive="sex"), fairness=fl.FairThresholds())
+    lacks, found = GAPS.sex.isna().to_numpy(), run.predict(GAPS)
+    assert np.array_equal(found[lacks], run.predict(GAPS[lacks], thresholds=False))
+    assert np.array_equal(found[~lacks], run.predict(GAPS[~lacks]))
+    assert not np.array_equal(found, run.predict(GAPS, thresholds=False))
+    with pytest.raises(fl.BadInput, match="'x'"):
+        run.predict(GAPS.assign(sex="x"))
+
+
 def test_the_lab_shows_them_at_their_clients_but_in_no_group():
     task = fl.from_frame(GAPS, "y", sensitive="sex", test=0)
     shown = Preview.of(fl.Experiment(task=task, partition=fl.ByGroup(clients=2)))

@@ -154,7 +154,7 @@ def test_rates_are_those_of_the_round(run):
         data = run.figure("rates", round=round).data
         overall, clients = data[data.client == "all"], data[data.client != "all"]
         assert np.ptp(overall["selection rate"].to_numpy()) == pytest.approx(run.rows[round - 1]["parity_gap"])
-        assert clients.n.tolist() == run.counts().sum((2, 3)).ravel().tolist()
+        assert clients.n.tolist() == [n for n in run.counts().sum((2, 3)).ravel().tolist() if n >= 5]
 
 
 def test_gaps_of_clients_by_hand(run):

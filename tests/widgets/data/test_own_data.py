@@ -198,6 +198,7 @@ def test_small_counts_are_marked_and_few_listed():
 @pytest.mark.parametrize("columns, role, found", [
     (["age", "predictedIncome", "income"], "prediction", "predictedIncome"),
     (["age", "predicted income", "income"], "outcome", "income"), (["bank_branch", "x"], "client", "bank_branch"),
+    (["tv_per_school_day", "School ID"], "client", "School ID"),
     (["Gender", "x"], "group", "Gender"), (["x", "z"], "group", None), (["sexton", "x"], "group", None)])
 def test_guesses_read_whole_words(columns, role, found):
     frame = pd.DataFrame({name: ["a", "b"] * 20 for name in columns})

@@ -1,6 +1,7 @@
 """Disparity as people: the rates and bits that are drawn, and what a shared page withholds."""
 
 import re
+from dataclasses import replace
 from html import unescape
 
 import numpy as np
@@ -8,6 +9,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.language import speaking
+from fedlab_widgets.disparity.persons import PersonTable
 from fedlab_widgets.disparity.predictions import Predictions
 from fedlab_widgets.disparity.rates_chart import Panel, rates_chart, rates_html
 from fedlab_widgets.drawing.chart import Boxes, Points, Segments
@@ -51,6 +53,12 @@ def test_a_dot_of_few_people_is_pale_and_absent_where_sizes_are_hidden():
     assert [mark.opacity for mark in marks(Panel(FOUND), Points, "group1")] == [1, 0.44]
     assert [mark.opacity for mark in marks(Panel(FOUND, shows_sizes=False), Points, "group1")] == [1]
     assert dots(Panel(Predictions(COUNTS // 2, "AB", ("no", "yes"), 1)), 1) == [0.5]
+
+
+def test_a_dot_counts_persons_and_not_their_samples():
+    panel = Panel(replace(FOUND, persons=PersonTable.of(COUNTS, 5)))
+    assert panel.persons("").tolist() == [[20, 10], [16, 2]]
+    assert dots(panel, 1) == [0.5]
 
 
 def test_only_what_exceeds_chance_is_solid():

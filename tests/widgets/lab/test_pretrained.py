@@ -67,4 +67,5 @@ def test_the_columns_of_a_table_beside_photos_are_offered(tmp_path):
     panel.split.label = "By ID: patient"
     assert "split_by_id" not in panel.about and "p9" in panel.about
     with pytest.warns(UserWarning, match="p9"):
-        assert panel.task() == fl.from_folder(tmp_path / "photos", label="ill", group="sex", split_by_id="patient")
+        roles = {"label": "ill", "group": "sex", "favourable": "y", "split_by_id": "patient"}
+        assert panel.task() == fl.from_folder(tmp_path / "photos", **roles)
