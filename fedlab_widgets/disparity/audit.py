@@ -31,6 +31,8 @@ if TYPE_CHECKING:
 
 MOST_LINES = 40   # clients in the text
 
+MOST_BINS = 10
+
 
 @dataclass(frozen=True, eq=False, repr=False)
 class Audit(Predictions):
@@ -174,7 +176,7 @@ class Audit(Predictions):
             The path. Example: `report.save("audit.html")`.
 
         Raises:
-            BadInput: For another suffix, a missing folder, a group of fewer than ten people, or a PDF without Chrome.
+            BadInput: For another suffix, a missing folder, under two groups of ten people, or a PDF without Chrome.
         """
         from .audit_summary import save
 
@@ -222,7 +224,7 @@ def audit(frame: pd.DataFrame, *, prediction, group, client, outcome=None, favou
 
     Raises:
         BadInput: For missing columns or values, predictions that do not match the outcomes, fewer than two or more than
-            ten groups, values outside the bins, an unknown favourable label, or a criterion that does not apply.
+            50 groups, values outside the bins, an unknown favourable label, or a criterion that does not apply.
 
     Example:
         >>> import pandas as pd
@@ -341,8 +343,8 @@ def _ranges(column: pd.Series, name, bins) -> tuple[np.ndarray, list[str]]:
         raise BadInput(f"bins requires a numeric column, but group = {name!r} is not numeric; omit bins, or correct "
                        "the column")
     if isinstance(bins, (int, np.integer)) and not isinstance(bins, bool):
-        if not 2 <= bins <= MOST_GROUPS:
-            raise BadInput(f"bins = {bins!r}: from 2 to {MOST_GROUPS} bins can be compared")
+        if not 2 <= bins <= MOST_BINS:
+            raise BadInput(f"bins = {bins!r}: from 2 to {MOST_BINS} bins can be compared")
         held = np.unique(x)
         limits = np.unique([*np.quantile(x, np.linspace(0, 1, bins + 1), method="higher"), held[-1]])
         if len(limits) < 3 <= len(held) + 1:   # nearly all alike: those, and the others

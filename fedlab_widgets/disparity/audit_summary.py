@@ -97,18 +97,15 @@ def save(audit, path: str | Path) -> Path:
 def page(audit) -> str:
     """The summary as one HTML page with nothing from a network, two pages of A4 when printed.
 
-    Raises BadInput where a group has fewer than ten people, and where everybody is given the same answer.
+    Raises BadInput unless two groups have ten people, and where everybody is given the same answer.
     """
     if is_about_persons(audit.columns.get("client", "")) or are_personal(audit.clients):
         notes = tuple(note for note in audit.notes if not any(repr(name) in note for name in audit.clients))
         audit = replace(audit, clients=[f"no. {number}" for number in range(1, len(audit.clients) + 1)], notes=notes)
+    audit = _without_small_groups(audit)
     counts, good = audit.counts, audit.favourable
     some = [g for g, n in enumerate(counts.sum((0, 2, 3))) if n]
     counts, groups = counts[:, some], [audit.groups[g] for g in some]
-    small = [g for g, n in zip(groups, counts.sum((0, 2, 3)), strict=True) if n < LEAST]
-    if small:
-        raise BadInput(f"group {small[0]!r} has fewer than {LEAST} people, and such small counts are not printed; "
-                       "merge it with another group, or leave it out")
     if counts.sum((0, 1, 2)).min() == 0:
         only = audit.labels[int(counts.sum((0, 1, 2)).argmax())]
         raise BadInput(f"every prediction is {only!r}, so no group is treated differently and there is nothing to "
@@ -130,6 +127,19 @@ def page(audit) -> str:
     face = f"@font-face{{font-family:'Open Sans';src:url(data:font/woff2;base64,{_font()})}}"
     return (f"<!doctype html><html lang=en><meta charset=utf-8><title>{title}</title>"
             f"<style>{face}{STYLE}</style><section>{first}</section><section>{second}</section></html>")
+
+
+def _without_small_groups(audit):
+    """Their counts could not be printed, nor any total from which they follow."""
+    sizes = audit.counts.sum((0, 2, 3))
+    small = [group for group, size in zip(audit.groups, sizes, strict=True) if 0 < size < LEAST]
+    if not small:
+        return audit
+    if (sizes >= LEAST).sum() < 2:
+        raise BadInput(f"group {small[0]!r} has fewer than {LEAST} people, and such small counts are not printed; "
+                       "merge it with another group, or leave it out")
+    notes = (*audit.notes, f"groups of fewer than {LEAST} people are left out: {'; '.join(small)}")
+    return replace(audit.with_counts(audit.counts * (sizes >= LEAST)[:, None, None]), notes=notes)
 
 
 def _origin(audit) -> str:

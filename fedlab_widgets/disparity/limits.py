@@ -31,7 +31,7 @@ import numpy as np
 from ..core.errors import BadInput
 from ..readers.user_arrays import as_array
 from .limits_solver import Program
-from .pid import MOST_GROUPS, Disparity, decompose
+from .pid import FEW_GROUPS, Disparity, decompose
 
 if TYPE_CHECKING:
     from ..drawing.figure import Figure
@@ -272,8 +272,8 @@ def _checked(table, name: str, form: str, axes: int) -> np.ndarray:
     if table.shape[1] != 2:
         raise BadInput(f"{name} has {table.shape[1]} labels; exactly two are required; set the favourable one against "
                        "all others")
-    if not 1 <= len(table) <= MOST_GROUPS:
-        raise BadInput(f"{name} has {len(table)} groups; at most {MOST_GROUPS} are supported; merge some, or set one "
+    if not 1 <= len(table) <= FEW_GROUPS:
+        raise BadInput(f"{name} has {len(table)} groups; at most {FEW_GROUPS} are supported; merge some, or set one "
                        "against all others")
     wrong = np.argwhere(~((table >= 0) & (table < np.inf)))
     if len(wrong):

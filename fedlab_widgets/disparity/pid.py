@@ -34,7 +34,8 @@ from .pid_solver import ATOMS, UNSURE, atoms_any, atoms_binary, parts_from
 
 __all__ = ["Band", "Disparity", "atoms_binary", "band", "chance", "decompose"]
 
-MOST_GROUPS = 10
+MOST_GROUPS = 50
+FEW_GROUPS = 10   # with more than two predicted classes, whose solver is slow
 FEW = 100  # people in a table, up to which `_chance` is exact; beyond, its formula is within some percent
 SHUFFLES = ("client", "everybody", "people")
 CONE_CELLS = 20_000  # cells a band may send through the cone, all draws together: seconds, not minutes
@@ -126,7 +127,7 @@ def decompose(counts):
         A `Disparity`.
 
     Raises:
-        ValueError: If `counts` is not such a table, is empty, or has more than ten groups.
+        ValueError: If `counts` is not such a table, is empty, or has over 50 groups (ten with three or more classes).
 
     Example:
         Two clients are unfair in opposite directions, so the disparity cancels globally:
@@ -396,14 +397,19 @@ def _checked(counts):
     return table
 
 
+def most_groups(classes: int) -> int:
+    """The largest number of groups whose disparity is decomposed."""
+    return MOST_GROUPS if classes <= 2 else FEW_GROUPS
+
+
 def _fault(table):
     """What is wrong with an array as `counts`, what is allowed, the way out; None if nothing is wrong."""
     if table.dtype.kind not in "iuf":
         return f"has dtype {table.dtype}; it must hold integers or floats; convert it with numpy's astype"
     if table.ndim != 3:
         return f"has {table.ndim} axes; it must have three, [groups, predictions, clients]; reshape it"
-    if len(table) > MOST_GROUPS:
-        return f"has {len(table)} groups; at most {MOST_GROUPS} are supported; merge some, or set one against all"
+    if len(table) > (most := most_groups(table.shape[1])):
+        return f"has {len(table)} groups; at most {most} are supported; merge some, or set one against all"
     wrong = np.argwhere(~((table >= 0) & (table < np.inf)))
     if len(wrong):
         z, y, s = wrong[0]

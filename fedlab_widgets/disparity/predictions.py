@@ -24,7 +24,7 @@ from . import pid, private_tables
 from .criteria import CRITERIA, comparable, criterion_key
 from .intervals import Ranges, confidence_intervals
 from .persons import PersonTable
-from .pid import MOST_GROUPS, Disparity, Strata, decompose
+from .pid import Disparity, Strata, decompose, most_groups
 from .private_tables import Private, Released
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ class Predictions:
 
     Args:
         counts: Non-negative integers [client, group, label, prediction].
-        groups: The names of two to ten groups.
+        groups: The names of 2 to 50 groups, or at most ten with more than two labels.
         labels: The names of the labels.
         favourable: The index of the favourable label.
         clients: The names of the clients; by default 0, 1, ….
@@ -81,8 +81,8 @@ class Predictions:
         if counts.dtype.kind not in "iu" or counts.shape[1:] != (len(groups), len(labels), len(labels)):
             raise BadInput(f"counts is {counts.dtype} {list(counts.shape)}; it must contain integers [clients, "
                            f"{len(groups)} groups, {len(labels)} labels, {len(labels)} predictions]")
-        if not 2 <= len(groups) <= MOST_GROUPS:
-            raise BadInput(f"groups has {len(groups)} names; from 2 to {MOST_GROUPS} groups can be compared")
+        if not 2 <= len(groups) <= (most := most_groups(len(labels))):
+            raise BadInput(f"groups has {len(groups)} names; from 2 to {most} groups can be compared")
         if self.favourable not in range(len(labels)):
             raise BadInput(f"favourable = {self.favourable!r} is not a valid label; choose an index from 0 to "
                            f"{len(labels) - 1}")

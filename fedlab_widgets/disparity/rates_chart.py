@@ -15,7 +15,7 @@ from ..drawing.chart import Axis, Boxes, Chart, Label, Line, Mark, Points, Segme
 from ..drawing.short_names import shortened
 from ..drawing.svg import MOST_TIPS, svg
 from ..drawing.text_width import text_width
-from ..drawing.theme import LINES
+from ..drawing.theme import GROUPS, LINES
 from .criteria import CRITERIA, NEGATIVES, subset
 from .group_gaps import FEW
 from .predictions import ATOMS, Predictions
@@ -262,12 +262,12 @@ def _groups(panel: Panel, area: _Area) -> Iterator[Mark]:
             tip = _tip(panel, panel.predictions.groups[group], rate, each.people[group])
             ends = (area.left, rate), (area.left + 1, rate)
             opacity = 1.0 if each.people[group] >= FEW else 1.5 * PALE
-            yield Segments([ends], 2, dash, name=tip, legend=False, colour=f"group{group}", opacity=opacity)
+            yield Segments([ends], 2, dash, name=tip, legend=False, colour=_colour(group), opacity=opacity)
     labels = _group_labels(panel)
     wanted = [max(rate, area.y(2)) for rate, _, _ in labels]
     places = _spread(wanted, [area.y(ROW)] * len(labels), area.extent.rate + area.y(ROW))
     for place, (_, group, text) in zip(places, labels, strict=True):
-        yield Label((area.left + 1, place), text, "start", (6, 0), bold=True, colour=f"group{group}")
+        yield Label((area.left + 1, place), text, "start", (6, 0), bold=True, colour=_colour(group))
 
 
 def _clients(panel: Panel, area: _Area) -> Iterator[Mark]:
@@ -293,7 +293,7 @@ def _clients(panel: Panel, area: _Area) -> Iterator[Mark]:
                 size=int(size),
                 hollow=among == NEGATIVES,
                 tips=[_dot_tip(panel, each, i, group) for i in places] if has_tips else (),
-                colour=f"group{group}",
+                colour=_colour(group),
                 opacity=float(opacity),
             )
 
@@ -301,6 +301,10 @@ def _clients(panel: Panel, area: _Area) -> Iterator[Mark]:
 def _dot_tip(panel: Panel, dots: Rates, place: int, group: int) -> str:
     who = f"{translate('client {number}', number=panel.place_name(place))}, {panel.predictions.groups[group]}"
     return _tip(panel, who, dots.rate[place, group], dots.people[place, group])
+
+
+def _colour(group: int) -> str:
+    return [*GROUPS][group % len(GROUPS)]
 
 
 def _tip(panel: Panel, who: str, rate: float, people: int) -> str:

@@ -97,7 +97,7 @@ def test_answers_written_in_other_words_are_matched_and_said(truth, answers):
     (dict(g=["f", None] * 200), "group = 'g' has 200 missing values; drop these rows"),
     (dict(p=[1.0, np.nan] * 200), "prediction = 'p' has 200 missing values"),
     (dict(g="f"), "has only the value 'f'; with a single group there is nothing to compare"),
-    (dict(g=np.arange(400)), "has 400 different values; from 2 to 10 can be compared.*bins=4"),
+    (dict(g=np.arange(400)), "has 400 different values; from 2 to 50 can be compared.*bins=4"),
     (dict(p=np.linspace(0, 1, 400)), "pass predicted labels in the form of the outcomes"),
     (dict(p=["0", "7"] * 200), "prediction contains 7, which is not an outcome: outcome contains 0, 1"),
     (dict(y=1, p=1), "have only the value 1"),
@@ -146,7 +146,7 @@ def test_ranges_of_one_of_several_columns():
 
 @pytest.mark.parametrize("more, words", [
     (dict(group="age"), "'age' has 60 different values.*bins=4"),
-    (dict(group=["g", "age"]), "has .* different combinations; from 2 to 10 can be compared; name fewer columns"),
+    (dict(group=["g", "age"]), "has .* different combinations; from 2 to 50 can be compared; name fewer columns"),
     (dict(group=[]), "names no column"), (dict(group=["g", "g"]), "names a column twice"),
     (dict(group=["g", "gone"]), "'gone' is not a column"),
     (dict(group="age", bins=[30, 40, 50]), "values outside the bin edges 30 to 50; it ranges from 20 to 79"),

@@ -237,3 +237,13 @@ def test_two_pages(tmp_path):
             assert "save it as .html" in str(error)
             pytest.skip(str(error))
         assert written.startswith(b"%PDF") and len(re.findall(rb"/Type\s*/Page\b", written)) == 2
+
+
+def test_a_group_under_ten_people_is_named_and_changes_no_number():
+    large = np.array([[[[100, 20], [40, 40]], [[50, 40], [20, 70]]]])
+    small = np.concatenate([large, [[[[3, 2], [1, 1]]]]], 1)
+    pages = [page(Audit(counts, names, ("no", "yes"), 1)) for counts, names in ((large, "fm"), (small, "fmx"))]
+    note = "Groups of fewer than 10 people are left out: x."
+    assert note in pages[1]
+    assert {*re.findall(r"\d[\d.]*", pages[1].split("<h2>Limitations")[0])} == {
+        *re.findall(r"\d[\d.]*", pages[0].split("<h2>Limitations")[0]), "10"}

@@ -218,7 +218,8 @@ BAD = {
     "floats all zero": (GOOD * 0, "sums to 0; floats"),
     "nobody": (np.zeros((2, 2, 2), dtype=int), "sums to 0; it must contain 1"),
     "no clients": (np.zeros((2, 2, 0), dtype=int), "sums to 0; it must contain 1"),
-    "eleven groups": (np.ones((11, 2, 2), dtype=int), "has 11 groups; at most 10"),
+    "eleven groups": (np.ones((11, 3, 2), dtype=int), "has 11 groups; at most 10"),
+    "51 groups": (np.ones((51, 2, 2), dtype=int), "has 51 groups; at most 50"),
     "too many people": (np.full((2, 2, 2), 2**60), "2\\*\\*53"),
 }
 

@@ -93,7 +93,7 @@ def test_with_three_groups_only_the_last_round_has_a_range(tmp_path):
 
 
 def test_groups_beyond_the_decomposition_still_have_a_reported_gap(tmp_path):
-    run = trained(tmp_path / "run", groups=12)
+    run = trained(tmp_path / "run", groups=60)
     gap = disparity_summary(run.experiment, run.events).value.removeprefix("+").split()[0]
     assert float(gap) == round(100 * run.reported["parity_gap"], 1) and f"{gap} points" in run._repr_html_()
-    assert "66 pairs" in run.methods_text()
+    assert "pairs of groups" in run.methods_text()

@@ -9,7 +9,7 @@ from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.secrecy import secret_noise_field
 from ...disparity import private_tables
-from ...disparity.pid import MOST_GROUPS, chance, decompose
+from ...disparity.pid import chance, decompose, most_groups
 from ...disparity.private_tables import LEAST, MOST, TableLedger
 from .base import Evaluate
 
@@ -27,8 +27,8 @@ class Decomposition(Evaluate):
     `disparity_gap`, and `unique_corrected` and so on, which subtract the small-sample bias. The slower `unique_lo`,
     `unique_hi` and so on are the 95% null range (`pid.chance`), from 200 permutations of the persons. With three or
     more groups there may be fewer, and only the last round has them. The seed is the same in every round, so the
-    fairness panel shows the same range. Metrics are NaN without groups or samples, and with more than ten groups or
-    twenty classes.
+    fairness panel shows the same range. Metrics are NaN without groups or samples, and with more than twenty classes or
+    50 groups; with three or more classes, ten groups.
 
     With `epsilon`, all of these are computed from tables with Laplace noise, released anew at each evaluation
     (`private_tables.release`). The record determines the noise, so a report repeats the release, and reveals
@@ -100,7 +100,8 @@ class Decomposition(Evaluate):
     def _table(self, tables):
         """Counts [group, prediction, client] or, with epsilon, what is `Released` of them; None where there is none."""
         table = tables.counts.sum(2).permute(1, 2, 0).numpy()
-        if not (1 < len(tables.groups) <= MOST_GROUPS and table.shape[1] <= MOST_LABELS and table.sum()):
+        groups, classes, _ = table.shape
+        if not (1 < groups <= most_groups(classes) and classes <= MOST_LABELS and table.sum()):
             return None
         if self.epsilon is None:
             return table

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from ...core.errors import BadInput
 from ...core.events import Started
 from ...disparity import reading
-from ...disparity.pid import MOST_GROUPS
+from ...disparity.pid import most_groups
 from ...drawing.svg import svg
 from ...drawing.view_html import page
 from ...experiments.methods.identity import label_of_parts
@@ -122,7 +122,7 @@ def html(run: StoredRun, notes: Sequence[str]) -> str:
 def _disparity(run: StoredRun) -> str:
     start = next(event for event in run.events if isinstance(event, Started))
     noise = ", from counts with privacy noise" if run.experiment.task.has_noisy_counts else ""
-    if noise or len(start.groups) > MOST_GROUPS:   # a fairness report allows for neither
+    if noise or len(start.groups) > most_groups(len(start.labels)):   # a fairness report allows for neither
         gap = disparity_summary(run.experiment, run.events)
         return f"{gap.label}: {gap.value} ({gap.note}){noise}." if gap.note else ""
     with suppress(BadInput):   # no groups, or nobody is favoured

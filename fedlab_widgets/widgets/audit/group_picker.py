@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING
 import ipywidgets as w
 
 from ...core.errors import BadInput
-from ...disparity.audit import _numbers
-from ...disparity.pid import MOST_GROUPS
+from ...disparity.audit import MOST_BINS, _numbers
 from ..data.data_texts import WORDS
 from ..data.file_chooser import choice, chosen, offer
 from ..kit.explain import explained
@@ -18,10 +17,10 @@ from ..kit.field_texts import Word
 if TYPE_CHECKING:
     import pandas as pd  # slow to import, and whoever has no file of their own does without
 
-MOST_COLUMNS = 3   # that are crossed: four of two values each are more than ten groups
+MOST_COLUMNS = 3   # that are crossed
 RANGES = "4"       # to begin with
 CUT = Word(
-    f"This column has more than {MOST_GROUPS} distinct numbers, so it is binned. Enter the number of equally populated "
+    f"This column has more than {MOST_BINS} distinct numbers, so it is binned. Enter the number of equally populated "
     "bins, or their edges. A bin includes its lower edge and excludes the upper one, except for the last bin.",
     "4, or 18, 25, 40, 65 for the bins 18 to 24, 25 to 39 and 40 to 65.",
     "Move an edge: does the gap depend on the bins?")
@@ -95,7 +94,7 @@ def many_numbers(column: pd.Series) -> bool:
     (True, False, False)
     """
     held = column.dropna() if column.ndim == 1 else column.iloc[:0, 0]
-    return _numbers(held.astype(object)) is not None and held.nunique() > MOST_GROUPS
+    return _numbers(held.astype(object)) is not None and held.nunique() > MOST_BINS
 
 
 def _ranges(text: str, name) -> int | list[float]:
@@ -105,6 +104,6 @@ def _ranges(text: str, name) -> int | list[float]:
     except ValueError:
         found = []
     if not found or not all(map(math.isfinite, found)):
-        raise BadInput(f"bins of {name} = {text!r}: enter a number from 2 to {MOST_GROUPS}, or three or more "
+        raise BadInput(f"bins of {name} = {text!r}: enter a number from 2 to {MOST_BINS}, or three or more "
                        "increasing edges, e.g. 18, 25, 40, 65")
     return int(found[0]) if len(found) == 1 and found[0] == int(found[0]) else found

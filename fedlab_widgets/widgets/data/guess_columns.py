@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ...core.errors import BadInput
-from ...disparity.pid import MOST_GROUPS
+from ...disparity.pid import FEW_GROUPS
 from ...parts.task.frame_plan import MOST_LABELS
 from ...readers.tables.frame_columns import counts_rows, kind_of, values_of, words_in
 from ...readers.tables.person_columns import identifies_persons
@@ -29,7 +29,7 @@ ITEMS = {"item", "product", "movie", "book", "song", "article", "page"}
 def guess(frame: pd.DataFrame, role: str, taken: tuple = ()) -> object | None:
     """The column that is probably the outcome, prediction, group or client; None where none looks like it."""
     fits = {"outcome": lambda n: 2 <= n <= MOST_LABELS, "prediction": lambda n: 1 <= n <= MOST_LABELS,
-            "group": lambda n: 2 <= n <= MOST_GROUPS, "client": lambda n: 2 <= n <= max(2, len(frame) // 10)}[role]
+            "group": lambda n: 2 <= n <= FEW_GROUPS, "client": lambda n: 2 <= n <= max(2, len(frame) // 10)}[role]
     free = {c: _different(frame[c]) for c in frame.columns if c not in taken}
     rivals = NAMES["prediction"] if role == "outcome" else set()   # "predicted income" is no outcome
     if role == "client":   # "hours per school day" names no school

@@ -93,13 +93,13 @@ def test_wrong_ranges_are_said_and_nothing_is_lost(tab):
         assert tab.panel is before and before in tab.result.children and tab.groups.ranges[0].value == ranges
 
 
-def test_more_than_ten_groups_are_refused_with_the_way_out(tab):
+def test_more_than_ten_groups_are_audited(tab):
     tab.groups.columns[1].value = "age"
     tab.groups.ranges[1].value = "6"
-    assert "12 different combinations; from 2 to 10 can be compared; name fewer columns" in pressed(tab)
-    assert "bins=" not in text(tab.status)      # advice for Python
+    pressed(tab)
+    assert len(tab.audit.groups) == 12
     tab.groups.columns[1].value = "sex"
-    assert "names a column twice" in pressed(tab) and tab.panel is None
+    assert "names a column twice" in pressed(tab)
 
 
 @pytest.mark.parametrize("change, said", [
@@ -182,13 +182,14 @@ def test_the_pictures_are_made_when_opened(tab):
 
 
 def test_numbers_that_are_texts_and_yes_and_no_are_not_cut(tab):
-    frame = tab.chooser.frame.assign(code=[str(a) for a in AGES] * 5, flag=[True, False] * 40,
+    frame = tab.chooser.frame.assign(code=[str(a) for a in range(80)], flag=[True, False] * 40,
                                      real=np.linspace(0, 1, 80))
     tab.chooser.show(frame, "loans.csv")
     for column, cut in (("code", False), ("flag", False), ("real", True)):
         tab.controls["group"].value = column
         assert shown(tab.groups._ranges[0]) is cut
-    assert re.search("has 15 different values.*merge some", _refused(tab, "code"))
+    assert re.search("has 80 different values.*merge some", _refused(tab, "code"))
+    assert "bins=" not in text(tab.status)      # advice for Python
 
 
 def _refused(tab, column) -> str:
