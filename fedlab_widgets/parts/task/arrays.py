@@ -220,7 +220,10 @@ class Arrays(Supervised):
         rows = rows_of(self)
         if DIGESTS not in rows:
             return super().backbone_inputs(data)
-        return photo_inputs(rows[DIGESTS], self._test_mask().numpy(), self.image_bits, lambda: rows.photos)
+        is_test = self._test_mask().numpy()
+        unused = np.flatnonzero(is_test & (rows["group"] < 0))   # as in `load`
+        return photo_inputs(np.delete(rows[DIGESTS], unused, 0), np.delete(is_test, unused), self.image_bits,
+                            lambda: rows.photos)
 
     @property
     def default_backbone(self) -> str:

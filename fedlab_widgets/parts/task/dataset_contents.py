@@ -37,6 +37,7 @@ from ...readers.user_arrays import as_array
 from . import array_fields
 from .dataset_request import COLUMNS, Request
 from .dataset_scan import HELD_OUT, Scan, spot_check
+from .table_encoding import ungrouped_note
 
 MAX_COPY = 2**30   # bytes of a TensorDataset that are copied for the fast paths
 SMALL_SAMPLES, SMALL_BYTES = 10_000, 2**25   # data within both limits is read in full before each run
@@ -111,13 +112,15 @@ class Contents:
         return Scan(self.source, request.inputs, request.target, request.columns, request.options.ignore_index)
 
     def _gaps(self, train: list[Reader]) -> np.ndarray:
-        """The mask of the source's samples that lack a target, or in the training data any other value."""
+        """The mask of the source's samples that lack a target, or in the training data a client, time or ID."""
         if self.scan.gaps.any() or self.request.keeps_gaps:
             return self.scan.gaps
         own = len(self.positions)
         named = [name for name in COLUMNS if not isinstance(getattr(self.request, name), bool | None)]
-        gaps = gaps_in([self._values(name, train)[:own] for name in named], own)
-        return np.pad(gaps, (0, len(self.source) - own))
+        gaps = {name: gaps_in([self._values(name, train)[:own]], own) for name in named}
+        if "group" in gaps and not (self.request.needs_group or gaps["group"].all()):
+            del gaps["group"]
+        return np.pad(np.any([np.zeros(own, dtype=bool), *gaps.values()], axis=0), (0, len(self.source) - own))
 
     def _keyed(self, train: list[Reader], as_earlier: bool = False) -> SampleTable:
         """The training data with their times or IDs."""
@@ -286,8 +289,9 @@ class Contents:
         given = getattr(self.request, argument)
         if argument in self.scan.collected:
             values, names = np.concatenate(self.scan.collected[argument]), self._value_names(given)
-            are_codes = names is not None and not gaps_in([values], len(values)).any()
-            return np.array(names)[values] if are_codes else values
+            if names is not None and (gaps := gaps_in([values], len(values))).any():
+                return np.array([*names, None])[np.where(gaps, -1, values).astype(int)]
+            return values if names is None else np.array(names)[values]
         owners = getattr(self.request, argument.removesuffix("_group") if argument.endswith("_group") else "data")
         if isinstance(given, Mapping) and isinstance(owners, Mapping) and given.keys() == owners.keys():
             given = [given[name] for name in owners]
@@ -309,8 +313,11 @@ class Contents:
                     raise BadInput(f"{argument}_group is missing. With group= as a sequence, give the {argument} "
                                    "samples' groups too.")
                 values = np.concatenate([values, self._values(f"{argument}_group", readers)])
-        codes, self.fields["groups"] = _identifiers("group", values, len(self.source), self.request.group,
-                                                    self.request.keeps_gaps)
+        codes, known = np.full(len(self.source), -1), np.ones(len(self.source), dtype=bool)
+        if not self.request.needs_group and len(values) == len(codes) and (gaps := gaps_in([values], len(codes))).any():
+            known, values = ~gaps, np.array(values[~gaps].tolist())
+        codes[known], self.fields["groups"] = _identifiers("group", values, int(known.sum()), self.request.group,
+                                                           self.request.keeps_gaps)
         self.group = torch.from_numpy(codes)
 
     def _find_clients(self, clients: dict[str, Reader]) -> None:
@@ -360,6 +367,8 @@ class Contents:
         self.notes += [note for field, names in named.items() for note in alike(field, names)]
         if self.request.complete:
             self.notes.append(gap_note(sum(int((~mask).sum()) for mask in self.request.complete)))
+        if ungrouped := int((self.group < 0).sum()):
+            self.notes.append(ungrouped_note(ungrouped))
         if scan.has_nan:
             self.notes.append("Some inputs are NaN, which makes most models diverge. Impute them in the Dataset.")
         if scan.unused:

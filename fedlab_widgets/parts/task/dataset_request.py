@@ -46,8 +46,9 @@ class Request:
     original: OriginalField | None = None  # if the readers must convert images or texts
     complete: tuple[np.ndarray, ...] = ()  # masks of the samples that have all their values, to be applied in turn
     labelled: np.ndarray | None = None  # then likewise those that have a label
+    needs_group: bool = False  # 0.9 left out the samples without one
     keeps_gaps: bool = False  # earlier versions took "" and NaN among strings for names
-    as_earlier: Callable[[], Any] | None = None  # makes the task of versions that took splits for clients
+    as_earlier: Callable[[], Any] | None = None  # makes the task of the last version that read them differently
 
     @property
     def columns(self) -> dict[str, Any]:

@@ -35,15 +35,16 @@ class Sets(NamedTuple):
 
 
 def sets_of(contents: Contents, task: Datasets) -> Sets:
-    """The split that the task's fields ask for."""
+    """The split that the task's fields ask for. Test samples without a group are in no set."""
     sets = _shared_sets(contents, task) if task.shared_split else _earlier_sets(contents, task)
     if task.disjoint_test:
         sets = _without_repetitions(contents, sets)
     own, start = len(contents.positions), contents.validation_start
-    test_ids = {"test_ids": sets.keys["ids"][sets.test]} if "ids" in sets.keys else {}
+    drawn, separate = (rows[contents.group[rows] >= 0] for rows in (sets.test, torch.arange(own, start)))
+    test_ids = {"test_ids": sets.keys["ids"][drawn]} if "ids" in sets.keys else {}
     return sets._replace(
         validation=torch.cat([sets.validation, torch.arange(start, len(contents.source))]),
-        test=torch.cat([sets.test, torch.arange(own, start)]),
+        test=torch.cat([drawn, separate]),
         keys={name: values[sets.train] for name, values in sets.keys.items()} | test_ids,
     )
 

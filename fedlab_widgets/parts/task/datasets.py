@@ -155,7 +155,7 @@ class Datasets(UserObject, Supervised):
     def _as_read_for(self, sha256: str) -> Datasets:
         if sha256 != self.sha256 and self.available and (read := self.value.request.as_earlier):
             with suppress(BadInput), warnings.catch_warnings(action="ignore"):
-                if (earlier := read()).sha256 == sha256:
+                if (earlier := read()._as_read_for(sha256)).sha256 == sha256:
                     return earlier
         return self
 
@@ -237,6 +237,7 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
         target: The key or position of the target. By default labels, label, targets, target, y, mask or the last one.
             False for unlabelled data with several fields.
         group: The field that holds the sensitive attribute, or one value per sample. Values [n, k] are combined.
+            Samples without one train, but count in no metric or mitigation.
         test_group: One value per sample of `test`, if `group` is not a field.
         validation_group: Likewise for `validation`.
         client: For a single Dataset: the field that names the client, or one value per sample.
@@ -292,8 +293,10 @@ def from_datasets(data: Any, test: Any = None, *, validation: Any = 0.2, kind: s
 def _task(request: Request, settings: Datasets, test: Any, favourable: Any, scale_targets: bool | None,
           notes: Sequence[str] = ()) -> Datasets:
     contents, options = Contents(request), request.options
-    if contents.request.complete and request.as_earlier is None:
-        earlier = partial(_task, replace(request, keeps_gaps=True), settings, test, favourable, scale_targets)
+    lacks_groups = bool((contents.group < 0).any())
+    if lacks_groups or contents.request.complete and request.as_earlier is None and not request.keeps_gaps:
+        then = replace(request, needs_group=True, keeps_gaps=not lacks_groups)
+        earlier = partial(_task, then, settings, test, favourable, scale_targets)
         contents.request = replace(contents.request, as_earlier=earlier)
     marks, doubts = splits.marked(contents.client_names, test if request.test is None else request.test)
     if marks:

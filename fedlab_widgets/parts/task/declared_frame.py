@@ -27,7 +27,7 @@ from ...readers.tables.frame_report import FrameReport
 from ...readers.tables.read_table import load_table
 from ...readers.tables.role_columns import UsedRows
 from ...readers.tables.table import Table
-from .arrays import Arrays, put_schema
+from .arrays import Arrays, earlier_read_as, put_schema
 from .frame_plan import SPLIT_BY, check_count, leak_signs, tables_in
 from .objective import Options
 from .table_task import Arguments, table_task
@@ -53,12 +53,14 @@ class _Rows(NamedTuple):
     used: UsedRows
 
 
-def declared_task(load: Callable[[], Table], choices: Mapping[str, Any], name: str, keep_rows: bool) -> Arrays:
+def declared_task(
+    load: Callable[[], Table], choices: Mapping[str, Any], name: str, keep_rows: bool, needs_group: bool = False
+) -> Arrays:
     """The task of a table and a schema. `choices` are the arguments of `from_frame`. Raises BadInput."""
     schema = _checked_schema(choices)
     options = _options(schema, choices)
     table = load()
-    rows = _rows(table, schema, choices.get("client") or table.client)
+    rows = _rows(table, schema, choices.get("client") or table.client, needs_group)
     keys = _keys(rows, schema, choices)
     check_count(rows.used, table)
     used = rows.used.mask
@@ -89,6 +91,8 @@ def declared_task(load: Callable[[], Table], choices: Mapping[str, Any], name: s
     stored = schema.stored(scales)
     stored["roles"]["client"] = rows.client and str(rows.client)
     put_schema(task, stored)
+    if np.isnan(rows.columns.group[used]).any():  # 0.9 left these out
+        earlier_read_as(task, lambda: declared_task(load, choices, name, keep_rows, needs_group=True).sha256)
     REPORTS[task.sha256] = report = _report(rows, schema, task, keys, notes)
     warn_user(name, filter(None, [report.aloud()]))
     return task
@@ -118,7 +122,7 @@ def _options(schema: Schema, choices: Mapping[str, Any]) -> Options:
     return Options(schema.kind, **declared | {key: value for key, value in own.items() if value is not None})
 
 
-def _rows(table: Table, schema: Schema, client: Any) -> _Rows:
+def _rows(table: Table, schema: Schema, client: Any, needs_group: bool = True) -> _Rows:
     """Raises BadInput with every way in which the table does not fit the schema."""
     if table.join:
         raise BadInput("join cannot be used with a schema; merge the tables with pandas first")
@@ -138,7 +142,8 @@ def _rows(table: Table, schema: Schema, client: Any) -> _Rows:
 
     used = UsedRows(len(frame))
     for role, (name, values) in zip(("outcome", "sensitive"), columns.roles.items(), strict=False):
-        used.drop(np.isnan(values), f"no value in {name} (the {role} column)")
+        if role == "outcome" or needs_group or np.isnan(values).all():
+            used.drop(np.isnan(values), f"no value in {name} (the {role} column)")
     if client is not None:
         client = role_columns.column_named(table, "client", client)
         used.drop(gaps_of(table.identifiers(client, merge=False)), f"no value in {client} (the client column)")
@@ -167,11 +172,11 @@ def _keys(rows: _Rows, schema: Schema, choices: Mapping[str, Any]) -> dict[str, 
 
 def _samples(rows: _Rows, schema: Schema, scales: tuple[Scale, ...]) -> SampleTable:
     columns, used = rows.columns, rows.used.mask
-    target = columns.y[used]
+    target, group = columns.y[used], np.nan_to_num(columns.group[used], nan=-1).astype(int)
     samples = SampleTable(
         columns.encoded(schema.stored(scales))[used],
         target=np.array(schema.labels)[target.astype(int)] if schema.labels else target,
-        group=np.array(schema.groups)[columns.group[used].astype(int)] if schema.sensitive else None,
+        group=np.array([*schema.groups, None])[group] if schema.sensitive else None,
         index=used.nonzero()[0],
         source_size=len(used),
         classes=schema.labels,

@@ -12,7 +12,7 @@ from ...core.errors import BadInput
 from ...core.spec.spec_text import non_default_fields
 from ...readers.tables.declared_schema import Schema
 from ...readers.tables.table import Table
-from .arrays import Arrays, has_rows, rows_of
+from .arrays import Arrays, has_rows, rows_of, same_data
 from .declared_frame import STATED, UNDECLARED, declared_task
 from .origin import origin_of, read_from
 
@@ -58,7 +58,7 @@ def with_samples(task: Any) -> Any:
         return task
     for source in [each for each in _SOURCES.copy().values() if each.fields["title"] == task.title]:
         with suppress(BadInput):  # it is another table of that name
-            if _read(source, schema).sha256 == task.sha256:
+            if same_data(_read(source, schema), task.sha256):
                 return task.model_copy()
     return task
 

@@ -67,7 +67,8 @@ def from_folder(
     """Create a task from a folder of images, whose labels are in a table or in the names of their folders.
 
     If an argument names a column of a table, its rows are the samples. Rows without an image or without a value in such
-    a column are left out, and so are images without a row. With `label`, the folders may have any layout.
+    a column are left out, and so are images without a row. Those that lack only a group train, but count in no metric
+    or mitigation. With `label`, the folders may have any layout.
 
     Otherwise there is one subfolder per class, as in `cats/1.png`. With one more level, as in `hospital A/cats/1.png`,
     the upper folders are the clients. Folders with names such as `train` and `test` (or `val`), at any level, define
@@ -136,23 +137,29 @@ def from_folder(
     given |= {"scale_targets": scale_targets}
 
     rows = _rows_of_table(folder, given, objective.kind)
-    if rows:
-        reading = replace(reading, client=None, rows=rows.rows)
     objective.kind = rows.kind if rows and rows.labels else objective.kind or "classification"
     folders = {key: None if rows and splits.is_mask(given[key]) else given[key] for key in SPLITS}
-    found, validation_set = image_sources.with_test_set(folder, reading, folders["test"], folders["validation"]), None
-    if not splits.is_share(folders["validation"]):
-        found, validation_set = image_sources.held_out("validation", validation, found, reading)
-        validation_set = _labelled(validation_set, rows, unlabelled)
-    found = _labelled(found, rows, unlabelled)
-    _check_count(found, rows, folder)
-
     title = folder.name if name is None else name
     splitting = Splitting(test, validation, split_by_time, split_by_id, unlabelled)
     arguments = Arguments(title, bool(keep_rows), splitting, objective, favourable, scale_targets)
-    made = _made(found, validation_set, rows, arguments)
-    _keep_originals(made, found, validation_set)
-    if validation_set is None and not rows:
+
+    def read(rows: PhotoRows | None) -> tuple[TableTask, Pictures]:
+        how = replace(reading, client=None, rows=rows.rows) if rows else reading
+        found, validation_set = image_sources.with_test_set(folder, how, folders["test"], folders["validation"]), None
+        if not splits.is_share(folders["validation"]):
+            found, validation_set = image_sources.held_out("validation", validation, found, how)
+            validation_set = _labelled(validation_set, rows, unlabelled)
+        found = _labelled(found, rows, unlabelled)
+        _check_count(found, rows, folder)
+        made = _made(found, validation_set, rows, arguments)
+        _keep_originals(made, found, validation_set)
+        return made, found
+
+    made, found = read(rows)
+    if rows and group is not None:
+        rows_of_0_9 = partial(_rows_of_table, folder, given | {"needs_group": True}, options.get("kind"))
+        earlier_read_as(made.task, lambda: read(rows_of_0_9())[0].task.sha256)
+    if splits.is_share(validation) and not rows:
 
         def read_as_earlier() -> str:
             earlier = image_sources.with_test_set(folder, reading, test, as_earlier=True)

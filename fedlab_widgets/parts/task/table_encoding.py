@@ -161,7 +161,7 @@ def _hashes(split: Split, rows: Mapping[str, np.ndarray]) -> np.ndarray:
 
 def _among(names: Sequence[str], classes: Sequence[str]) -> np.ndarray:
     places = {clean(name): place for place, name in enumerate(classes)}
-    return np.array([places[name] for name in names], dtype=np.int64)
+    return np.array([*(places[name] for name in names), -1], dtype=np.int64)
 
 
 def _known_targets(y: np.ndarray, trained: np.ndarray, labels: tuple[str, ...]) -> np.ndarray:

@@ -39,7 +39,7 @@ class TextFiles(TextTask):
     the subfolders, else the files. Files and folders called train, validation or test are splits. Texts give language
     modelling, and conversations or prompts with responses give instruction tuning, on batches of tokens [B, T]. With
     `label_column` it is sequence classification. See `fl.from_texts`, which reads the same files. `report` says how
-    they were read. Run folders hold only the files' fingerprint.
+    they were read. Texts without a group are left out. Run folders hold only the files' fingerprint.
 
     Raises BadInput for files that are missing, unreadable or without text, and for an unknown tokenizer. Source: the
     user.
@@ -108,7 +108,8 @@ class TextFiles(TextTask):
     def _columns(self) -> Columns:
         text = [self.text_column or "text", self.pair_column] if self.pair_column else self.text_column
         return Columns(text or None, self.response_column or None, self.label_column or None,
-                       self.client_column or None, self.group_column or None, self.unlabelled)
+                       self.client_column or None, self.group_column or None, self.unlabelled,
+                       needs_group=True)   # a stored spec has no fingerprint by which to tell its former samples
 
     @property
     def _format(self) -> Format:

@@ -107,7 +107,7 @@ def _table(corpus: Corpus, tokens: TokenSamples) -> SampleTable:
         if role == "labels" and corpus.kind != "classification":
             table = replace(table, target=np.array(each))
             continue
-        counted = np.flatnonzero(is_trained) if role == "client" else range(len(each))
+        counted = np.flatnonzero(is_trained if role == "client" else [role != "group" or v is not None for v in each])
         for i in (i for i in counted if each[i] is None):
             raise BadInput(f"{role} is missing for texts[{origin[i]}]; drop such texts, or give them a value")
         names = tuple(in_order({str(each[i]) for i in counted}))
@@ -170,7 +170,7 @@ def _in_order_of_samples(
     if new_groups:
         found = (*names["group"], *new_groups)
         names["group"] = tuple(in_order(found))
-        rows["group"] = np.array([*map(names["group"].index, found)])[rows["group"]]
+        rows["group"] = np.array([*map(names["group"].index, found), -1])[rows["group"]]
     if TEST_CLIENT in encoded.rows:  # stored runs also have the code of each test text's own value
         codes = {name: code for code, name in enumerate(names["client"])}
         own = (corpus.values["client"][i] for i in origin[rows["test"]])

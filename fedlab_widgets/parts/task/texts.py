@@ -156,6 +156,10 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
         return kept(old.rows, old.names, name)
 
     REPORTS[task.sha256] = report
+    if None in corpus.values.get("group", ()) and not columns.needs_group:
+        arrays.earlier_read_as(task, lambda: tokenised_task(
+            texts, tokenizer, columns._replace(needs_group=True), name, keep_rows, test, validation, context, encoding,
+            names, end_token, favourable, scale_targets, **for_labels).sha256)
     if task.validation_samples:   # no earlier version could make this task
         return task
     if task.kind == "classification" and report.random_test:
@@ -209,8 +213,8 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
     .txt file is a table if its header has a column that you name.
 
     An assistant's turn with `"weight": 0` has no loss. Tool calls are targets, written as JSON if the template has no
-    place for them. Empty texts and those without their label, client or group are dropped with a warning; a label of -1
-    that only the test set has counts as missing.
+    place for them. Empty texts and those without their label or client are dropped with a warning; a label of -1 that
+    only the test set has counts as missing. Texts without a group train, but count in no metric or mitigation.
 
     The validation split is the test set if there is no labelled test split, and in a `DatasetDict`. A column that holds
     "train" and "test" also defines it. `test` overrides these, and a file that it names is never trained on.

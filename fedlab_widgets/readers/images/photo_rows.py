@@ -26,13 +26,13 @@ SPLIT_BY = ("split_by_time", "split_by_id")
 
 
 class PhotoRows:
-    """The rows of a table that have an image and a value in each column that is used. Raises BadInput.
+    """The rows of a table that have an image and a value in each used column but the group's. Raises BadInput.
 
     Args:
         listing: The table.
         files: The images that it may name.
         arguments: `label`, `group`, `client`, `split_by_time`, `split_by_id`, `test` and `validation`, as far as
-            `from_folder` was given them.
+            `from_folder` was given them. With `needs_group`, rows without a group are left out, as in 0.9.
         kind: The kind of task, if the user has stated it.
 
     Attributes:
@@ -82,7 +82,8 @@ class PhotoRows:
         """The samples of these files with their rows' values."""
         rows = self._rows_of(files)
         columns: dict[str, Any] = {role: cells[rows] for role, cells in self._cells.items()}
-        order: dict[str, Any] = {role: in_folder_order(values) for role, values in columns.items()}
+        order: dict[str, Any] = {role: in_folder_order(filter(None, values)) for role, values in columns.items()}
+        columns = {role: np.where(values == "", np.array(None), values) for role, values in columns.items()}
         if len(self.labels) > 1:
             columns["target"] = role_columns.as_numbers(self._targets().iloc[rows])
         elif self.labels:
@@ -132,7 +133,8 @@ class PhotoRows:
         """The rows that lack a value, by the reason for the report."""
         gaps = {f"no value in {name} (the label column)": gaps_of(column) for name, column in self._targets().items()}
         for role, cells in self._cells.items():
-            gaps[f"no value in {self._named[role]} (the {role} column)"] = cells == ""
+            if role != "group" or self._arguments["needs_group"] or not any(cells):
+                gaps[f"no value in {self._named[role]} (the {role} column)"] = cells == ""
         for argument, values in self._keys.items():
             if isinstance(values, pd.DataFrame):
                 gaps[f"no value for {argument}"] = values.isna().any(axis=1).to_numpy()

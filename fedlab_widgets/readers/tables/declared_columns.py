@@ -54,7 +54,7 @@ class DeclaredColumns:
 
     @property
     def roles(self) -> dict[str, np.ndarray]:
-        """The outcome and any sensitive attribute by the names of their columns. A sample needs a value in each."""
+        """The outcome and any sensitive attribute by the names of their columns."""
         columns = {self._schema.outcome: self.y, ", ".join(self._schema.group_columns): self.group}
         return {name: values for name, values in columns.items() if name}
 

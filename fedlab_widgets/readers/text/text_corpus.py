@@ -38,6 +38,7 @@ class Columns(NamedTuple):
     split_by_time: Any = None
     split_by_id: Any = None
     kind: str | None = "classification"   # of labelled texts; None infers it
+    needs_group: bool = False   # 0.9 dropped the texts without one
 
     @property
     def text_columns(self) -> list[str]:

@@ -56,7 +56,7 @@ def read_corpus(texts: Any, columns: Columns, test: Any = None, format: Format =
     settle_numbers(corpus, columns.kind)
     for role in corpus.values:
         if role != "labels" or corpus.kind == "classification":
-            _settle(corpus, role, columns.unlabelled)
+            _settle(corpus, role, columns.unlabelled, columns.needs_group)
     settle_keys(corpus)
     return corpus
 
@@ -140,8 +140,8 @@ def _use_split_column(corpus: Corpus, records: Records, test: Any) -> None:
             corpus.values.pop(name, None)
 
 
-def _settle(corpus: Corpus, role: str, unlabelled: Any) -> None:
-    """Turn labels, clients or groups into names by the rules for tables, and drop the texts that have none."""
+def _settle(corpus: Corpus, role: str, unlabelled: Any, needs_group: bool) -> None:
+    """Turn labels, clients or groups into names by the rules for tables, and drop the texts that need one."""
     import pandas as pd
 
     given = list(map(_single, corpus.values[role]))
@@ -163,6 +163,8 @@ def _settle(corpus: Corpus, role: str, unlabelled: Any) -> None:
                            "validation split, or a fraction")
         corpus.notes += _doubts([name for name in names if name], unlabelled)
     corpus.values[role] = names
+    if role == "group" and any(names) and not needs_group:
+        return
     held_out = np.logical_or(test, corpus.validation or False)
     corpus.drop((i for i, name in enumerate(names) if name is None and not (role == "client" and held_out[i])),
                 f"as their {role.removesuffix('s')} is missing")

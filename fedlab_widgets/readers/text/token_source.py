@@ -90,7 +90,8 @@ class TokenSource:
             LazyInputs(self, np.flatnonzero(among)), torch.from_numpy(y[among]), torch.from_numpy(group[among]))]
         fields |= dict(zip(("x", "y", "group", "test_x", "test_y", "test_group"), sets, strict=True))
         fields = {"kind": "language" if self.labels is None else "classification"} | fields | {"class_axis": -1}
-        return Data(client=None if client is None else torch.from_numpy(client[~test]), **fields)
+        data = Data(client=None if client is None else torch.from_numpy(client[~test]), **fields)
+        return data.with_grouped_test_set()
 
 
 def token_source(data: Data) -> TokenSource | None:

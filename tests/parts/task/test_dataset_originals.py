@@ -114,8 +114,11 @@ def test_normalised_and_augmented_images_are_refused(folder, refused):
     refused(lambda: trained(fl.from_datasets(Flipped(x, y)), folder / "vit"), "augmentation")
 
 
-def test_hugging_face_rows_with_an_empty_cell_are_left_out():
+def test_hugging_face_rows_need_a_label_but_no_group():
     columns = {"x": np.eye(40).tolist(), "label": [None, *LABELS[1:]], "sex": [*"fm" * 19, "f", None]}
-    with pytest.warns(UserWarning, match="2 samples"):
-        data = fl.from_datasets(datasets.Dataset.from_dict(columns), group="sex", test=0).load()
-    assert data.index.tolist() == [*range(1, 39)] and data.y.tolist() == LABELS[1:-1]
+    rows = datasets.Dataset.from_dict(columns)
+    for given in (rows, rows.cast_column("sex", datasets.ClassLabel(names=["f", "m"]))):
+        with pytest.warns(UserWarning):
+            data = fl.from_datasets(given, group="sex", test=0).load()
+        assert data.index.tolist() == [*range(1, 40)] and data.y.tolist() == LABELS[1:]
+        assert data.groups == ("f", "m") and data.group[-3:].tolist() == [1, 0, -1]

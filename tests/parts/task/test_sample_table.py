@@ -13,6 +13,7 @@ from torch.utils.data import TensorDataset
 import fedlab_widgets as fl
 from fedlab_widgets.core.data.model_io import call, main_output
 from fedlab_widgets.engine.build_world import cpu_world
+from fedlab_widgets.parts.task.arrays import rows_of
 from tests.tiny_language import WORDS, tiny_model
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
@@ -241,8 +242,37 @@ def test_a_row_with_an_empty_cell_is_left_out_with_a_warning(read, column, folde
     task, said = warnings_of(
         lambda: read(table, "ill", folder, group="sex", client="site", split_by_id="patient", test=0)
     )
-    trains = column == "sex" and read.__name__ in ("from_frame", "from_file", "from_arrays")
+    trains = column == "sex"
     assert task.load().y.tolist() == [*TABLE.ill.drop([] if trains else 5)] and said
+
+
+def with_schema(table, target, folder, group, **arguments):
+    schema = fl.Schema(outcome=target, labels=[0, 1], numbers=["x0", "x1", "x2"], sensitive=group, groups=["f", "m"])
+    return fl.from_frame(features(table, target, arguments | {"group": group}), schema=schema, **arguments)
+
+
+@pytest.mark.parametrize("read", [*READERS, with_schema])
+def test_samples_without_a_group_train_and_are_not_tested(read, folder, tmp_path, monkeypatch):
+    monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path))
+    table, is_test = TABLE.assign(sex=TABLE.sex.mask(np.arange(N) % 3 == 0)), np.arange(N) % 5 == 0
+    task = read(table, "ill", folder, group="sex", client="site", split_by_id="patient", test=is_test)
+    data, tested = task.load(), table[is_test].dropna()
+    assert data.group.tolist() == table.sex[~is_test].map({"f": 0, "m": 1}).fillna(-1).tolist()
+    assert data.test_y.tolist() == [*tested.ill] and [task.groups[i] for i in data.test_group] == [*tested.sex]
+    run = fl.run(experiment(task, folder), tmp_path / "run", progress=False)
+    assert len(run.predict(on="test").targets) == len(tested)
+    if read is from_folder:
+        assert len(task.backbone_inputs(data).digests) == len(data.y) + len(tested)
+
+
+@pytest.mark.parametrize("read", [from_datasets, from_folder, from_texts, with_schema])
+def test_a_run_of_0_9_finds_its_samples_which_all_had_a_group(read, folder):
+    table = TABLE.assign(sex=TABLE.sex.mask(np.arange(N) % 3 == 0))
+    task = read(table, "ill", folder, group="sex", test=0)
+    if read is from_datasets:
+        assert task.value.request.as_earlier().restored(task).load().y.tolist() == [*table.dropna().ill]
+    else:
+        assert len(table.dropna()) in [len(rows["group"]) for rows in rows_of(task).earlier().values()]
 
 
 def test_rows_without_an_image_and_images_without_a_row_are_left_out(folder, refused):
@@ -290,11 +320,9 @@ def test_a_gap_in_a_list_or_a_field_is_no_name(gap, argument, row):
         fl.from_datasets(TensorDataset(torch.tensor(X), torch.tensor(TABLE.ill)), test=0, **{argument: names}),
         fl.from_datasets(samples, test=0, **{argument: "name"}),
     ]
-    kept = [[*TABLE.index.drop(row)]] * 3
-    if argument == "group":
-        kept[0] = [*TABLE.index]
-        assert tasks[0].load().group[row] == -1
-    assert [task.load().index.tolist() for task in tasks] == kept
+    for data in (task.load() for task in tasks):
+        assert data.index.tolist() == [*TABLE.index.drop([] if argument == "group" else row)]
+        assert (data.group[row] == -1) == (argument == "group")
 
 
 def test_a_dataset_with_nan_inputs_is_warned_about():
