@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -142,25 +142,10 @@ def _use_split_column(corpus: Corpus, records: Records, test: Any) -> None:
 
 def _settle(corpus: Corpus, role: str, unlabelled: Any, needs_group: bool) -> None:
     """Turn labels, clients or groups into names by the rules for tables, and drop the texts that need one."""
-    import pandas as pd
-
-    given = list(map(_single, corpus.values[role]))
-    if role == "group" and all(isinstance(value, list) and len(value) == len(given[0]) for value in given):
-        given = [name if isinstance(name, str) else None for name in combinations(zip(*given, strict=True))]
-    for i, value in enumerate(given):
-        if isinstance(value, (list, dict, set)) or role == "labels" and isinstance(
-                listed := structured(value), list) and len(listed) > 1:
-            raise BadInput(f"{role}[{i}] = {value!r:.40} has several values; give one per text")
-    written = pd.Series([None if value is None or value == "?" else spell(value) for value in given], dtype=object)
-    names = [None if pd.isna(name) else str(name) for name in identifiers(written, merge=role != "client")]
+    names = _names(corpus.values[role], role)
     test = corpus.test or [False] * len(names)
     if role == "labels":
-        names = [None if mark else name for name, mark in zip(names, is_unlabelled(names, unlabelled), strict=True)]
-        trained = {name for name, held in zip(names, test, strict=True) if name and not held}
-        names = [None if name in UNLABELLED and name not in trained else name for name in names]
-        if any(test) and not any(name for name, held in zip(names, test, strict=True) if held):
-            raise BadInput("the test set has no labels (they are missing or -1); give a labelled test=, such as the "
-                           "validation split, or a fraction")
+        names = _without_markers(names, test, unlabelled)
         corpus.notes += _doubts([name for name in names if name], unlabelled)
     corpus.values[role] = names
     if role == "group" and any(names) and not needs_group:
@@ -168,6 +153,32 @@ def _settle(corpus: Corpus, role: str, unlabelled: Any, needs_group: bool) -> No
     held_out = np.logical_or(test, corpus.validation or False)
     corpus.drop((i for i, name in enumerate(names) if name is None and not (role == "client" and held_out[i])),
                 f"as their {role.removesuffix('s')} is missing")
+
+
+def _names(values: Sequence[Any], role: str) -> list[str | None]:
+    """Each text's name in a role, or None. Several values are combined for a group, and refused otherwise."""
+    import pandas as pd
+
+    given = list(map(_single, values))
+    if role == "group" and all(isinstance(value, list) and len(value) == len(given[0]) for value in given):
+        given = [name if isinstance(name, str) else None for name in combinations(zip(*given, strict=True))]
+    for i, value in enumerate(given):
+        if isinstance(value, (list, dict, set)) or role == "labels" and isinstance(
+                listed := structured(value), list) and len(listed) > 1:
+            raise BadInput(f"{role}[{i}] = {value!r:.40} has several values; give one per text")
+    written = pd.Series([None if value is None or value == "?" else spell(value) for value in given], dtype=object)
+    return [None if pd.isna(name) else str(name) for name in identifiers(written, merge=role != "client")]
+
+
+def _without_markers(labels: list[str | None], test: Sequence[bool], unlabelled: Any) -> list[str | None]:
+    """The labels with None for those that mark a text as unlabelled."""
+    labels = [None if mark else name for name, mark in zip(labels, is_unlabelled(labels, unlabelled), strict=True)]
+    trained = {name for name, held in zip(labels, test, strict=True) if name and not held}
+    labels = [None if name in UNLABELLED and name not in trained else name for name in labels]
+    if any(test) and not any(name for name, held in zip(labels, test, strict=True) if held):
+        raise BadInput("the test set has no labels (they are missing or -1); give a labelled test=, such as the "
+                       "validation split, or a fraction")
+    return labels
 
 
 def _doubts(labels: list[str], unlabelled: Any) -> Iterator[str]:
