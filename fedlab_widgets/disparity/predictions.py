@@ -81,7 +81,8 @@ class Predictions:
         if counts.dtype.kind not in "iu" or counts.shape[1:] != (len(groups), len(labels), len(labels)):
             raise BadInput(f"counts is {counts.dtype} {list(counts.shape)}; it must contain integers [clients, "
                            f"{len(groups)} groups, {len(labels)} labels, {len(labels)} predictions]")
-        if not 2 <= len(groups) <= (most := most_groups(len(labels))):
+        most = most_groups(len(labels))
+        if not 2 <= len(groups) <= most:
             raise BadInput(f"groups has {len(groups)} names; from 2 to {most} groups can be compared")
         if self.favourable not in range(len(labels)):
             raise BadInput(f"favourable = {self.favourable!r} is not a valid label; choose an index from 0 to "

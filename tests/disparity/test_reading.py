@@ -307,7 +307,7 @@ def test_names_are_escaped():
 
 @pytest.mark.parametrize("counts, groups, favourable, words", [
     (np.ones((2, 2, 2, 2)), GROUPS, 1, "integers"), (np.ones((2, 2, 2), int), GROUPS, 1, "must contain"),
-    (np.ones((2, 1, 2, 2), int), ("all",), 1, "from 2 to 10"),
+    (np.ones((2, 1, 2, 2), int), ("all",), 1, "from 2 to 50"),
     (np.ones((2, 2, 2, 2), int), GROUPS, None, "favourable"),
     (np.zeros((2, 2, 2, 2), int), GROUPS, 1, "nothing to compare"),
     (-np.ones((1, 2, 2, 2), int), GROUPS, 1, "at least 0")])

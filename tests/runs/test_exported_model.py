@@ -184,7 +184,7 @@ def test_thresholds_are_never_dropped_silently(base, tmp_path, refused):
     folder = run.save_model(tmp_path / "model", "Oslo")
     with pytest.raises(ValueError, match="threshold for each group"):
         exported(folder)(x)
-    assert torch.export.load(folder / "model.pt2").state_dict["offsets"].shape == (2, 2)   # this client's alone
+    assert torch.export.load(folder / "model.pt2").state_dict["offsets"].shape == (3, 2)   # this client's, and no group
     assert (run.predict(x, thresholds=False) == run.model()(torch.tensor(x).float()).argmax(1).numpy()).all()
 
 
