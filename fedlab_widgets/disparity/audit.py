@@ -176,7 +176,7 @@ class Audit(Predictions):
             The path. Example: `report.save("audit.html")`.
 
         Raises:
-            BadInput: For another suffix, a missing folder, under two groups of ten people, or a PDF without Chrome.
+            BadInput: For another suffix, a missing folder, a small group it cannot hide, or a PDF without Chrome.
         """
         from .audit_summary import save
 

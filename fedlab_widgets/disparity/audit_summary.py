@@ -97,7 +97,7 @@ def save(audit, path: str | Path) -> Path:
 def page(audit) -> str:
     """The summary as one HTML page with nothing from a network, two pages of A4 when printed.
 
-    Raises BadInput unless two groups have ten people, and where everybody is given the same answer.
+    Raises BadInput where a group under ten people cannot be left out, and where everybody is given the same answer.
     """
     if is_about_persons(audit.columns.get("client", "")) or are_personal(audit.clients):
         notes = tuple(note for note in audit.notes if not any(repr(name) in note for name in audit.clients))
@@ -135,10 +135,10 @@ def _without_small_groups(audit):
     small = [group for group, size in zip(audit.groups, sizes, strict=True) if 0 < size < LEAST]
     if not small:
         return audit
-    if (sizes >= LEAST).sum() < 2:
+    if (sizes >= LEAST).sum() < 2 or audit.notes:   # a note may state the number of all rows
         raise BadInput(f"group {small[0]!r} has fewer than {LEAST} people, and such small counts are not printed; "
                        "merge it with another group, or leave it out")
-    notes = (*audit.notes, f"groups of fewer than {LEAST} people are left out: {'; '.join(small)}")
+    notes = (f"groups of fewer than {LEAST} people are left out: {'; '.join(small)}",)
     return replace(audit.with_counts(audit.counts * (sizes >= LEAST)[:, None, None]), notes=notes)
 
 

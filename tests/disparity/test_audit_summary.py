@@ -245,5 +245,7 @@ def test_a_group_under_ten_people_is_named_and_changes_no_number():
     pages = [page(Audit(counts, names, ("no", "yes"), 1)) for counts, names in ((large, "fm"), (small, "fmx"))]
     note = "Groups of fewer than 10 people are left out: x."
     assert note in pages[1]
+    with pytest.raises(BadInput, match="'x'"):   # 387 minus the people on the page would be its size
+        page(Audit(small, "fmx", ("no", "yes"), 1, notes=("50 of 387 rows have no true label",)))
     assert {*re.findall(r"\d[\d.]*", pages[1].split("<h2>Limitations")[0])} == {
         *re.findall(r"\d[\d.]*", pages[0].split("<h2>Limitations")[0]), "10"}
