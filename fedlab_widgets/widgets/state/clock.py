@@ -56,13 +56,14 @@ class Clock:
     async def wait(self, timeout: float | None) -> Run | None:
         """Wait until training has ended and is drawn. Raises its error, or TimeoutError after so many seconds."""
         state, end = self._state, time.monotonic() + (timeout or math.inf)
-        drawn = self._ticks + 2  # a tick that is under way may have missed the end
+        drawn = math.inf
         while (state.is_busy or self._ticks < drawn) and not self._is_closed:
             if state.is_busy:
-                drawn = self._ticks + 2
+                drawn = math.inf
                 if time.monotonic() > end:
                     raise TimeoutError(f"the run is still in progress after {timeout} s")
             else:
+                drawn = min(drawn, self._ticks + 2)  # the tick that is under way may not have taken up the end yet
                 self._is_due.set()
             await asyncio.sleep(0.02)
         entry, curves = state.selected_run, state.selected_curves

@@ -1,12 +1,14 @@
 """What a lab has left stays on offer until it is restored, whatever is done in between."""
 
 import asyncio
+import threading
+from types import SimpleNamespace
 
 import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab import open_labs
-from fedlab_widgets.widgets.state import session
+from fedlab_widgets.widgets.state import clock, lab_state, session
 
 from .driving import end
 
@@ -95,3 +97,27 @@ def test_what_could_not_be_restored_stays_on_offer(opened, monkeypatch):
         patch.setattr(session, "Run", without_the_first)
         assert restored(opened()) == ({paths[1]}, 0)
     assert restored(opened()) == ({*paths}, 0)
+
+
+def test_wait_returns_the_run_if_it_looks_while_the_last_tick_is_under_way(opened, monkeypatch):
+    is_ending, has_looked = threading.Event(), threading.Event()
+
+    async def sleep_until_the_end(seconds):  # as on a busy machine
+        if is_ending.is_set():
+            has_looked.set()
+            return await asyncio.sleep(seconds)
+        for _ in range(2):
+            lab._clock.tick()
+        lab._state.trainer.current.runner.pause()
+        assert is_ending.wait(60)
+
+    def hold_the_tick():
+        is_ending.set()
+        has_looked.wait(5)
+
+    lab = opened()
+    monkeypatch.setattr(clock, "asyncio", SimpleNamespace(sleep=sleep_until_the_end))
+    monkeypatch.setattr(lab_state, "give_back", hold_the_tick)
+    with lab._state.changing():
+        lab._state.trainer.start(SMALL.changed(rounds=2), lab._state.settings.choices, paused=True)
+    assert ended(lab).status == "finished"
