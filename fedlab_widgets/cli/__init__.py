@@ -267,15 +267,16 @@ def audit_(table: Annotated[str, typer.Argument(metavar="TABLE.csv", show_defaul
            group: Annotated[list[str] | None, typer.Option(metavar="COLUMN", show_default=False, help=(
                "The sensitive attribute; repeat it for intersectional groups."))] = None,
            client: Column("The column that identifies clients, such as the hospital.") = None,
+           id: Column("The column that identifies persons who have several rows.") = None,
            favourable: Annotated[str | None, typer.Option(metavar="VALUE", help="The favourable label.",
                                                           show_default=False)] = None,
            out: Annotated[Path | None, typer.Option(help="Write a printable report, .html or .pdf.",
                                                     show_default=False)] = None):
-    """Audit existing predictions for group fairness, from a table with one row per person. Does not train."""
+    """Audit existing predictions for group fairness, from a table with one row per prediction. Does not train."""
     from .audit_table import audit_table
 
     told = audit_table(table, {"prediction": prediction, "outcome": outcome, "group": group or None, "client": client},
-                       favourable)
+                       favourable, id)
     console().print(told.text(), soft_wrap=True)
     if out is not None:
         console().print(f"\nsummary: {told.save(out)}", soft_wrap=True)

@@ -14,7 +14,7 @@ from ..readers.tables.read_table import load_table
 MUST = ("prediction", "outcome", "group")
 
 
-def audit_table(path: str, roles: dict, favourable: str | None = None) -> Audit:
+def audit_table(path: str, roles: dict, favourable: str | None = None, id: str | None = None) -> Audit:
     """The audit of a file. Raises BadInput while a column is missing: guessed wrong, the roles acquit whoever decides.
 
     roles: columns, by the arguments of `audit`; group is a list.
@@ -39,5 +39,5 @@ def audit_table(path: str, roles: dict, favourable: str | None = None) -> Audit:
     rows, client, said = rows_to_audit(frame, **roles)
     if said:
         warnings.warn(said, stacklevel=2)
-    found = audit(rows, **roles | {"client": client}, favourable=favourable, source=Path(path).name)
+    found = audit(rows, **roles | {"client": client}, id=id, favourable=favourable, source=Path(path).name)
     return replace(found, notes=(*filter(None, [said]), *table.notes, *found.notes))

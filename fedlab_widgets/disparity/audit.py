@@ -5,7 +5,7 @@ from __future__ import annotations
 import warnings
 from collections.abc import Generator
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -13,10 +13,10 @@ import numpy as np
 
 from ..core.advice import advice
 from ..core.errors import BadInput
-from ..core.identifiers import alike, clean, combinations, identifiers
+from ..core.identifiers import clean, combinations
 from ..core.watched import finished, watched
 from ..readers.user_arrays import without_tensors
-from .audit_labels import labels_of
+from .audit_rows import check_frame, codes_of, counted, ids_of, known_rows
 from .criteria import RATES, criterion_key
 from .names import capital, people
 from .pid import MOST_GROUPS, Disparity
@@ -164,7 +164,7 @@ class Audit(Predictions):
         return Figure("hull", hull_figure(self.under("parity")), hull_data(self.under("parity")))
 
     def save(self, path: str | Path) -> Path:
-        """Write a printable two-page report that suppresses every count of fewer than ten people.
+        """Write a printable two-page report that suppresses every count that may be of fewer than ten persons.
 
         It contains the findings, selection rates by group and client, the decomposition, the ROC hull, fairness
         criteria and limitations. Its rates by client and its decomposition are always for demographic parity.
@@ -192,7 +192,7 @@ class Audit(Predictions):
         return html(self.reading)
 
 
-def audit(frame: pd.DataFrame, *, prediction, group, client, outcome=None, favourable=None, bins=None,
+def audit(frame: pd.DataFrame, *, prediction, group, client, outcome=None, id=None, favourable=None, bins=None,
           source: str = "", criterion: str = "parity") -> Audit:
     """Audit a model's predictions for group fairness, overall and by client. The data never leave this process.
 
@@ -205,11 +205,13 @@ def audit(frame: pd.DataFrame, *, prediction, group, client, outcome=None, favou
     Under equalised odds the larger gap is shown, unless only the other is significant or has enough samples.
 
     Args:
-        frame: A data frame with one row per person. Its columns may contain any hashable values.
+        frame: A data frame with one row per prediction. Its columns may contain any hashable values.
         prediction: The column of predicted labels (not scores).
         group: The column of the sensitive attribute. A list of columns gives intersectional groups such as "f, black".
         client: The column that identifies clients.
         outcome: The column of true labels. Without it, only selection rates are compared.
+        id: The column that identifies persons, if some have several rows. Intervals and null ranges then resample
+            persons. By default, each row is a person.
         favourable: The favourable label. It is required unless the labels are 0 and 1, Boolean, or no and yes. All
             other labels count as unfavourable.
         bins: For a numeric group column, the number of quantile bins or the bin edges. For several columns, `{column:
@@ -236,56 +238,33 @@ def audit(frame: pd.DataFrame, *, prediction, group, client, outcome=None, favou
     """
     import pandas as pd
 
-    if not isinstance(frame, pd.DataFrame):
-        raise BadInput(f"frame is a {type(frame).__name__}; expected a pandas DataFrame with one row per person")
-    if not len(frame):
-        raise BadInput("frame has no rows; expected one row per person")
-    columns = {"outcome": outcome, "prediction": prediction, "client": client}
-    columns = {role: name for role, name in columns.items() if role != "outcome" or name is not None}
+    optional = {role: name for role, name in (("outcome", outcome), ("id", id)) if name is not None}
     crossed = group if isinstance(group, list) else [group]
-    for role, name in (*columns.items(), *(("group", name) for name in crossed)):
-        _column(frame, role, name)
-    truth = prediction if outcome is None else outcome
-    (y, outcomes), (p, answers) = _codes(frame[truth], "outcome"), _codes(frame[prediction], "prediction")
-    ordered = isinstance(frame[truth].dtype, pd.CategoricalDtype) and frame[truth].cat.ordered
-    names, good, of_outcomes, of_answers, notes = labels_of(outcomes, answers, favourable, ordered)
-    y, p = np.array([*of_outcomes, -1])[y], np.array([*of_answers, -1])[p]
-    known = p >= 0
-    for role, name in (("client", client), *(("group", name) for name in crossed)):
-        codes, values = _codes(frame[name], role)
-        known &= codes >= 0
-        notes += alike(name, (value for value in values if isinstance(value, str)))
-    notes += alike(truth, (value for value in outcomes if isinstance(value, str)))
-    if not known.all():
-        left_out = f"{(~known).sum():,} of {len(frame):,} rows have an unknown prediction, group or client"
-        if not known.any():
-            raise BadInput(f"{left_out}; fill these in, or choose other columns")
-        notes.append(f"{left_out}, and are left out")
-        frame, y, p = frame[known], y[known], p[known]
+    needed = [("client", client), *(("group", name) for name in crossed)]
+    check_frame(frame, [*optional.items(), ("prediction", prediction), *needed])
+    truth = optional.get("outcome", prediction)
+    frame, y, p, labels, notes = known_rows(frame, truth, prediction, favourable, needed)
     group_codes, groups = _groups(frame, group, without_tensors(bins))
-    client_codes, clients = _codes(frame[client], "client")
-    labelled = y >= 0
-    if not labelled.all():
-        notes.append(f"{(~labelled).sum():,} of {len(y):,} rows have no true label, and count only for selection rates")
+    client_codes, clients = codes_of(frame[client], "client")
     for note in notes:
         warnings.warn(note, stacklevel=2)
-    shape = (len(clients), len(groups), 2, 2)
 
-    def counted(labels: np.ndarray) -> np.ndarray:
-        cell = ((client_codes * shape[1] + group_codes) * 2 + labels) * 2 + p
-        return np.bincount(cell[labels >= 0], minlength=int(np.prod(shape))).reshape(shape)
-
-    called = {role: str(name) for role, name in columns.items()} | {"group": ", ".join(map(str, crossed))}
-    attributes = frame.loc[:, [name not in (prediction, truth) for name in frame.columns]].copy()
+    count = partial(counted, ids=ids_of(frame, id), shape=(len(clients), len(groups), 2, 2))
+    roles = optional | {"prediction": prediction, "client": client, "group": ", ".join(map(str, crossed))}
+    called = {role: str(name) for role, name in roles.items()}
+    attributes = frame.loc[:, [name not in (prediction, truth, id) for name in frame.columns]].copy()
     attributes[client] = pd.Categorical.from_codes(client_codes, _names(clients))   # numbers too are names here
-    found = Audit(counted(y), groups, names, good, _names(clients), columns=called, source=source, notes=tuple(notes),
+    labelled, good = y >= 0, labels.favourable
+    found = Audit(**count(np.array([client_codes, group_codes, y, p])), groups=groups, labels=labels.names,
+                  favourable=good, clients=_names(clients), columns=called, source=source, notes=tuple(notes),
                   attributes=attributes[labelled], errors=(p != (good if outcome is None else y))[labelled])
-    if not labelled.all():
-        counterpart = found if len(np.unique(group_codes[labelled])) > 1 else None
-        found = replace(found, counts=counted(p), counterpart=counterpart,
-                        columns={role: name for role, name in called.items() if role != "outcome"})
-        if counterpart is None:
-            found = replace(found, attributes=attributes, errors=p != good)
+    if labelled.all():
+        return found.under(criterion)
+    counterpart = found if len(np.unique(group_codes[labelled])) > 1 else None
+    found = replace(found, **count(np.array([client_codes, group_codes, p, p])), counterpart=counterpart,
+                    columns={role: name for role, name in called.items() if role != "outcome"})
+    if counterpart is None:
+        found = replace(found, attributes=attributes, errors=p != good)
     return found.under(criterion)
 
 
@@ -299,8 +278,8 @@ def _groups(frame: pd.DataFrame, group, bins) -> tuple[np.ndarray, tuple[str, ..
         raise BadInput("group = [] names no column; pass one, or several for intersectional groups")
     if len(set(map(repr, chosen))) < len(chosen):
         raise BadInput(f"group = {group!r} names a column twice; name each once")
-    each = [_column(frame, "group", name) for name in chosen]
-    read = [_codes(c, "group") if b is None else _ranges(c, n, b)
+    each = [frame[name] for name in chosen]
+    read = [codes_of(c, "group") if b is None else _ranges(c, n, b)
             for c, n, b in zip(each, chosen, _bins(bins, chosen, each), strict=True)]
     codes, names = read[0][0], _names(read[0][1])
     if several:
@@ -375,45 +354,6 @@ def _ranges(column: pd.Series, name, bins) -> tuple[np.ndarray, list[str]]:
 
     some, codes = np.unique(codes, return_inverse=True)
     return codes, [named(i) for i in some]
-
-
-def _column(frame: pd.DataFrame, role: str, name) -> pd.Series:
-    """A column of the frame. Raises BadInput when it is missing, twice there, or (but for outcomes) has gaps."""
-    try:
-        known = name in frame.columns
-    except TypeError:
-        known = False
-    if not known:
-        there = ", ".join(repr(c) for c in frame.columns[:12]) + (", …" if frame.shape[1] > 12 else "")
-        raise BadInput(f"{role} = {name!r} is not a column of the frame; its columns are {there}")
-    column = frame[name]
-    if column.ndim != 1:
-        raise BadInput(f"{role} = {name!r} matches several columns of the frame; give them distinct names")
-    gaps = int(column.isna().sum())
-    if gaps and role != "outcome":
-        raise BadInput(f"{role} = {name!r} has {gaps:,} missing values; drop these rows or fill in a placeholder value")
-    return column
-
-
-def _codes(column: pd.Series, role: str) -> tuple[np.ndarray, list]:
-    """A number a row (-1 for a blank) and the values they stand for, in order; see `identifiers`."""
-    import pandas as pd
-
-    try:
-        column = identifiers(column, merge=role != "client")
-        if isinstance(column.dtype, pd.CategoricalDtype):
-            return column.cat.codes.to_numpy(dtype=np.int64), column.cat.categories.tolist()
-        codes, found = pd.factorize(column)
-    except TypeError as error:
-        raise BadInput(f"{role} contains values that cannot be compared ({error}); use strings or numbers") from None
-    found = found.tolist()
-    try:
-        order = sorted(range(len(found)), key=found.__getitem__)
-    except TypeError:
-        order = sorted(range(len(found)), key=lambda i: (type(found[i]).__name__, str(found[i])))
-    place = np.full(len(found) + 1, -1)
-    place[order] = np.arange(len(found))
-    return place[codes], [found[i] for i in order]
 
 
 def _names(values: list) -> tuple[str, ...]:

@@ -29,14 +29,14 @@ from ..drawing.html_table import Cell, Row, html_table, tag
 from ..drawing.short_names import shortened
 from ..readers.report import as_sentence
 from ..readers.tables.person_columns import are_personal, is_about_persons
-from .reading import MEANS, Reading, bits, in_data, larger, other_pairs, percent, read, signed
+from .reading import MEANS, Reading, bits, in_data, larger, percent, read, signed
 from .roc_hull import one_against_rest
 from .roc_hull_figure import headline, sentence
 
-LEAST = 10        # people behind a printed number
+LEAST = 10        # persons behind a printed number
 MOST_ROWS = 12    # clients in the table; the others are one row
 HIDDEN = "not shown"
-ROLES = {"prediction": "predictions", "outcome": "true labels", "group": "groups", "client": "clients"}
+ROLES = {"prediction": "predictions", "outcome": "true labels", "group": "groups", "client": "clients", "id": "persons"}
 CRITERIA = (   # name, what is compared, when it applies
     ("Demographic parity", ("rate",), "the selection rates of the groups",
      "Use it if groups should be selected equally regardless of the recorded outcomes, or if those outcomes are in "
@@ -75,7 +75,7 @@ LIMITS = (
     "Predictions are treated as hard labels. Another threshold gives other labels and another report.",
     "Disparities are estimated from this sample; a component within its null range is not significant. Tests of "
     "gaps allow for all pairs of groups and all clients, but the size of a selected gap tends to be overestimated.",
-    "Small counts are suppressed, and the vertices of the plot are rounded to the nearest ten people. No noise is "
+    "Small counts are suppressed, and the vertices of the plot are rounded. No noise is "
     "added: this is not differential privacy, and two reports on nearly the same table can reveal an individual.",
     expand("Decomposition: Hamman and Dutta (2024). The hull and the null ranges are specific to this software."),
 )
@@ -102,7 +102,8 @@ def page(audit) -> str:
     if is_about_persons(audit.columns.get("client", "")) or are_personal(audit.clients):
         notes = tuple(note for note in audit.notes if not any(repr(name) in note for name in audit.clients))
         audit = replace(audit, clients=[f"no. {number}" for number in range(1, len(audit.clients) + 1)], notes=notes)
-    audit = _without_small_groups(audit)
+    least = LEAST if audit.persons is None else audit.persons.samples_of_at_least(LEAST)
+    audit = _without_small_groups(audit, least)
     counts, good = audit.counts, audit.favourable
     some = [g for g, n in enumerate(counts.sum((0, 2, 3))) if n]
     counts, groups = counts[:, some], [audit.groups[g] for g in some]
@@ -112,34 +113,38 @@ def page(audit) -> str:
                        "report; check the prediction column")
     yes, n = counts[:, :, :, good].sum(2), counts.sum((2, 3))
     r = audit.reading
-    table, fewer = _clients_table(r, groups, yes, n)
+    table = _clients_table(r, groups, yes, n, least)
     whole, labelled = counts.sum(0), audit.labelled
-    open_ = bool((np.minimum(yes.sum(0), (n - yes).sum(0)) >= LEAST).all())
+    open_ = bool((np.minimum(yes.sum(0), (n - yes).sum(0)) >= least).all())
     title = f"Who is predicted “{safe(r.answer)}”?"
-    first = (f"<h1>{title}</h1><p class=who>{safe(_origin(audit))} {counts.sum():,} people, "
+    first = (f"<h1>{title}</h1><p class=who>{safe(_origin(audit))} {counts.sum():,} rows, "
              f"{safe(r.places(len(audit.clients)))}; groups: "
-             f"{safe(', '.join(groups))}.</p><h2>Summary</h2>{_words(audit, fewer)}<h2>Results "
+             f"{safe(', '.join(groups))}.</p><h2>Summary</h2>{_words(audit, least)}<h2>Results "
              f"by {safe(r.place)}</h2>{table}<h2>Limitations</h2>{listed(LIMITS)}")
-    criteria = _criteria(whole, labelled.counts[:, some].sum(0), groups, good) if labelled.truth_known else ""
-    middle = hull_svg(audit, LEAST) + parts(audit.reading) if open_ else (
-        f"<p>The disparity decomposition is withheld: it would reveal a count of fewer than {LEAST} people.</p>")
+    criteria = _criteria(whole, labelled.counts[:, some].sum(0), groups, good, least) if labelled.truth_known else ""
+    middle = hull_svg(audit, least) + parts(audit.reading) if open_ else (
+        f"<p>The disparity decomposition is withheld: it would reveal a count of fewer than {least} rows.</p>")
     second = f"<h2>Disparity decomposition</h2>{middle}{criteria}"
     face = f"@font-face{{font-family:'Open Sans';src:url(data:font/woff2;base64,{_font()})}}"
     return (f"<!doctype html><html lang=en><meta charset=utf-8><title>{title}</title>"
             f"<style>{face}{STYLE}</style><section>{first}</section><section>{second}</section></html>")
 
 
-def _without_small_groups(audit):
+def _without_small_groups(audit, least):
     """Their counts could not be printed, nor any total from which they follow."""
     sizes = audit.counts.sum((0, 2, 3))
-    small = [group for group, size in zip(audit.groups, sizes, strict=True) if 0 < size < LEAST]
+    small = [group for group, size in zip(audit.groups, sizes, strict=True) if 0 < size < least]
     if not small:
         return audit
-    if (sizes >= LEAST).sum() < 2 or audit.notes:   # a note may state the number of all rows
-        raise BadInput(f"group {small[0]!r} has fewer than {LEAST} people, and such small counts are not printed; "
+    if (sizes >= least).sum() < 2:
+        raise BadInput(f"group {small[0]!r} has fewer than {least} rows, and such small counts are not printed; "
                        "merge it with another group, or leave it out")
-    notes = (f"groups of fewer than {LEAST} people are left out: {'; '.join(small)}",)
-    return replace(audit.with_counts(audit.counts * (sizes >= LEAST)[:, None, None]), notes=notes)
+    notes = (*audit.notes, f"groups of fewer than {least} rows are left out: {'; '.join(small)}")
+    kept, labelled = (sizes >= least)[:, None, None], audit.counterpart
+    labelled = labelled and labelled.with_counts(labelled.counts * kept)
+    if labelled and (labelled.counts.sum((0, 2, 3)) > 0).sum() < 2:
+        labelled = None
+    return replace(audit.with_counts(audit.counts * kept), notes=notes, counterpart=labelled)
 
 
 def _origin(audit) -> str:
@@ -150,36 +155,36 @@ def _origin(audit) -> str:
             + f" Columns: {named}." * bool(named))
 
 
-def hidden(*counts: np.ndarray, already=False) -> np.ndarray:
-    """Which cells of a column to hide, [C]: those with fewer than ten people in any of counts [C], those `already`
+def hidden(*counts: np.ndarray, already=False, least=LEAST) -> np.ndarray:
+    """Which cells of a column to hide, [C]: those with fewer than `least` rows in any of counts [C], those `already`
     hidden, and others, smallest first, until what is hidden cannot be worked out from the total.
 
     >>> hidden(np.array([4, 12, 50, 60])).tolist()   # 12 too, as 126 - 50 - 60 - 12 = 4
     [True, True, False, False]
     """
-    hide = np.any([c < LEAST for c in counts], axis=0) | already
+    hide = np.any([c < least for c in counts], axis=0) | already
     for i in np.argsort(np.min(counts, axis=0), kind="stable"):
-        if not hide.any() or hide.sum() > 1 and min(c[hide].sum() for c in counts) >= LEAST:
+        if not hide.any() or hide.sum() > 1 and min(c[hide].sum() for c in counts) >= least:
             break
         hide[i] = True
     return hide
 
 
-def _bound(given: int, refused: int, n: int) -> str:
+def _bound(given: int, refused: int, n: int, least: int = LEAST) -> str:
     """What a reader can work out of a hidden rate of n people: in all hidden cells of its column `given` people were
     given the answer and `refused` were not, as the totals less the shown cells say.
 
     >>> _bound(11, 184, 90), _bound(184, 11, 90), _bound(60, 60, 90), _bound(9, 100, 90)
     ('under 13%', 'over 87%', 'not shown', 'not shown')
     """
-    if min(given, refused) < LEAST:   # then the total is hidden as well
+    if min(given, refused) < least:   # then the total is hidden as well
         return HIDDEN
     under, over = 100 * given // n + 1, 100 - 100 * refused // n - 1
     return f"under {under}%" if under <= 50 else f"over {over}%" if over >= 50 else HIDDEN
 
 
-def _clients_table(r: Reading, groups, yes, n) -> tuple[str, bool]:
-    """Rates by client and group, and whether a number had to be left out."""
+def _clients_table(r: Reading, groups, yes, n, least) -> str:
+    """Rates by client and group."""
     names = [c.client for c in r.clients]
     if len(names) > MOST_ROWS:
         order = np.argsort(-n.sum(1), kind="stable")
@@ -188,63 +193,59 @@ def _clients_table(r: Reading, groups, yes, n) -> tuple[str, bool]:
         yes, n = (np.concatenate([a[shown], a[rest].sum(0, keepdims=True)]) for a in (yes, n))
     rows, fewer = [[Cell(name)] for name in shortened(names, 30)], False
     for g in range(len(groups)):
-        no_n = hidden(n[:, g])
-        no_rate = hidden(yes[:, g], n[:, g] - yes[:, g], already=no_n)
+        no_n = hidden(n[:, g], least=least)
+        no_rate = hidden(yes[:, g], n[:, g] - yes[:, g], already=no_n, least=least)
         fewer = fewer or bool(no_rate.any())
         given, refused = int(yes[no_rate, g].sum()), int((n - yes)[no_rate, g].sum())
         for c in range(len(names)):
             rate = (percent(yes[c, g] / n[c, g]) if not no_rate[c] else
-                    HIDDEN if no_n[c] else _bound(given, refused, int(n[c, g])))
+                    HIDDEN if no_n[c] else _bound(given, refused, int(n[c, g]), least))
             rows[c].append(Cell(rate, "" if no_n[c] else tag("small", f"of {n[c, g]:,}")))
-    total = [Cell(_rate(k, m), tag("small", f"of {m:,}")) for k, m in zip(yes.sum(0), n.sum(0), strict=True)]
-    note = (f"<p class=note>Under, over, {HIDDEN}: the cell has fewer than {LEAST} people, or fewer than {LEAST} with "
+    total = [Cell(_rate(k, m, least), tag("small", f"of {m:,}")) for k, m in zip(yes.sum(0), n.sum(0), strict=True)]
+    note = (f"<p class=note>Under, over, {HIDDEN}: the cell has fewer than {least} rows, or fewer than {least} with "
             "one of the predictions, or it would allow such a count to be derived. The reason is not disclosed.</p>")
     table = html_table([r.place, *shortened(groups, 24)], [*rows, Row(["overall", *total], class_="total")],
                        caption=f"Selection rate of “{r.answer}” by group", class_="many" if len(groups) > 4 else "few")
-    return table + (note if fewer else ""), fewer
+    return table + (note if fewer else "")
 
 
-def _rate(part, n) -> str:
-    return percent(part / n) if min(part, n - part) >= LEAST else HIDDEN
+def _rate(part, n, least) -> str:
+    return percent(part / n) if min(part, n - part) >= least else HIDDEN
 
 
-def _words(audit, fewer) -> str:
+def _words(audit, least) -> str:
     """The findings and the notes, without the sentences that would give away a small number."""
     notes = [*map(as_sentence, audit.notes)]
-    is_open = audit.counts.sum((0, 2)).min(1) >= LEAST
+    is_open = audit.counts.sum((0, 2)).min(1) >= least
     if is_open.sum() < 2:
-        return listed([f"Selection rates are not compared: in one group fewer than {LEAST} people received one of the "
+        return listed([f"Selection rates are not compared: in one group fewer than {least} rows received one of the "
                        "predictions.", *notes])
     r, labelled = audit.reading, dict(zip(audit.groups, audit.labelled.counts.sum(0), strict=True))
     closed = [group for group, shown in zip(audit.groups, is_open, strict=True) if not shown]
     if withheld := [rate.group for rate in r.rates if rate.n and rate.group in closed]:
-        notes.append(f"Not compared, because fewer than {LEAST} people received one of the predictions: "
+        notes.append(f"Not compared, because fewer than {least} rows received one of the predictions: "
                      f"{', '.join(withheld)}.")
-    clear = {group for group, table in labelled.items() if table.min() >= LEAST}
+    clear = {group for group, table in labelled.items() if table.min() >= least}
     errors = tuple(each for each in r.errors if {each.gap.first.group, each.gap.second.group} <= clear)
     if r.gap.first.group in closed or r.gap.second.group in closed:
         r = read(audit.with_counts(audit.counts * is_open[:, None, None]), draws=0)
-    r = replace(r, errors=errors)
+    r = replace(r, errors=errors, pairs=() if withheld else r.pairs)   # the other pairs may include these groups
     said = [r.verdict, *r.details]
-    if audit.truth_known and min(labelled[side.group].sum(1).min() for side in (r.gap.first, r.gap.second)) < LEAST:
+    if audit.truth_known and min(labelled[side.group].sum(1).min() for side in (r.gap.first, r.gap.second)) < least:
         said.remove(in_data(r))
-    if withheld:   # the other pairs may include these groups
-        said = [line for line in said if line not in other_pairs(r.pairs)]
-    if fewer:   # who was not counted, and why, are small numbers
-        said[said.index(r.message[-1])] = r.message[-1].split(" (")[0].rstrip(".") + "."
     return listed([*said, *notes])
 
 
-def _criteria(everybody, whole, groups, good) -> str:
+def _criteria(everybody, whole, groups, good, least) -> str:
     """Each group's rates and each criterion's largest difference, from the counts [group, label, prediction] of
     everybody and (`whole`) of those with a true label."""
     selected, refused = everybody[:, :, good].sum(1), everybody[:, :, 1 - good].sum(1)
     n, k, true = whole.sum((1, 2)), whole[:, :, good].sum(1), whole[:, good].sum(1)
     hit = whole[:, good, good]
     wrong = k - hit
-    clear = np.min([hit, wrong, true - hit, n - true - wrong], axis=0) >= LEAST   # all four, as rates give all away
+    clear = np.min([hit, wrong, true - hit, n - true - wrong], axis=0) >= least   # all four, as rates give all away
     with np.errstate(invalid="ignore", divide="ignore"):
-        rates = {"rate": np.where(np.minimum(selected, refused) >= LEAST, selected / (selected + refused), np.nan)}
+        rates = {"rate": np.where(np.minimum(selected, refused) >= least, selected / (selected + refused), np.nan)}
         rates |= {name: np.where(clear, over / under, np.nan) for name, over, under in (
             ("tpr", hit, true), ("fpr", wrong, n - true), ("ppv", hit, k))}
     names = {"rate": "selection rate", "tpr": "true positive rate",
@@ -256,7 +257,7 @@ def _criteria(everybody, whole, groups, good) -> str:
         found = [d for d in (_largest(rates[r], groups) for r in which) if d]
         value = found and max(found, key=lambda d: d[0])
         said = (f"{signed(100 * value[0])} points at most ({safe(value[1])} − {safe(value[2])})" if len(found) == len(
-            which) else "withheld, because a count is below " + str(LEAST))
+            which) else "withheld, because a count is below " + str(least))
         if len(found) == len(which) and any(np.isnan(rates[r]).any() for r in which):
             said += ", among the groups shown"
         lines.append(f"<b>{name}</b> compares {what}: {said}. {when}")

@@ -56,6 +56,15 @@ class PersonTable:
                 break
         return cls(cells, person, counts.shape, samples_per_id, [np.ones(counts.shape[LABEL], bool)])
 
+    @classmethod
+    def of_ids(cls, cells: np.ndarray, ids: np.ndarray, shape: tuple[int, ...]) -> PersonTable | None:
+        """The persons of samples with these `cells` and IDs; None if no ID repeats."""
+        order = ids.argsort(kind="stable")
+        _, person, sizes = np.unique(ids[order], return_inverse=True, return_counts=True)
+        if len(sizes) == len(ids):
+            return None
+        return cls(cells[:, order], person, shape, float(sizes @ sizes / len(ids)), [np.ones(shape[LABEL], bool)])
+
     def as_labelled(self) -> PersonTable:
         """The same persons, with their labels in place of the predictions."""
         return replace(self, cells=self.cells[[CLIENT, GROUP, LABEL, LABEL]])
@@ -73,6 +82,11 @@ class PersonTable:
         found = np.zeros((math.ceil(self.shape[CLIENT] / pooled), self.shape[GROUP]), int)
         np.add.at(found, tuple(cells[:2]), 1)
         return found
+
+    def samples_of_at_least(self, persons: int) -> int:
+        """A multiple of `persons`, such that any so many samples are of at least that many persons."""
+        most_of_fewer = np.sort(np.bincount(self.person))[1 - persons :].sum()
+        return int(most_of_fewer // persons + 1) * persons
 
     def effective_shares(self, favourable: int | None, by: Sequence[int], among: str = "") -> np.ndarray:
         """The effective sample size of each rate, as a share of its samples.

@@ -30,7 +30,7 @@ def rows_to_audit(frame: pd.DataFrame, *, prediction: Hashable, group: Hashable 
     if not len(used):
         raise BadInput("every row has a missing value in one of these columns, so none is left; choose other columns, "
                        "or fill in the missing values")
-    said = f"{len(frame) - len(used):,} of {len(frame):,} rows lack a prediction, group or client and are left out. "
+    said = f"{len(frame) - len(used):,} rows lack a prediction, group or client and are left out. "
     said = said if len(used) < len(frame) else ""
     if client is None:
         client = "made-up client"

@@ -98,7 +98,8 @@ _ADULT = (
 _NUMERIC = {"age", "education-num", "capital-gain", "capital-loss", "hours-per-week"}
 # fnlwgt weighs the row in a census sample and says nothing of the person; education repeats education-num.
 _DROPPED = {"fnlwgt", "education", "income"}
-_GROUPS = ("sex", "race", "sex x race", "age", "sex x age", "race x age", "sex x race x age")
+_GROUPS = {" x ".join(columns): columns for columns in (
+    ("sex",), ("race",), ("sex", "race"), ("age",), ("sex", "age"), ("race", "age"), ("sex", "race", "age"))}
 _AGES = (25, 35, 50)
 _NOVELS = {   # in the order of publication
     "Sense and Sensibility": "austen/sense_sensibility.txt.gz",
@@ -170,7 +171,7 @@ def read_adult(sensitive: str = "sex", withhold: bool = True) -> Table:
 
     blocks, features, scales = [], [], []
     for name in _ADULT:
-        if name in _DROPPED or (withhold and name in sensitive.split(" x ")):
+        if name in _DROPPED or (withhold and name in _GROUPS[sensitive]):
             continue
         if name in _NUMERIC:
             numbers = np.array(list(map(float, table[name])))
@@ -184,7 +185,7 @@ def read_adult(sensitive: str = "sex", withhold: bool = True) -> Table:
     groups = {name: _codes(table[name], rows) for name in ("sex", "race")}
     ranges = ("below 25", "25 to 34", "35 to 49", "50 and over")
     groups["age"] = np.searchsorted(_AGES, np.array(list(map(int, table["age"]))), side="right"), ranges
-    groups |= {name: crossed([groups[each] for each in name.split(" x ")]) for name in _GROUPS}
+    groups |= {name: crossed([groups[each] for each in columns]) for name, columns in _GROUPS.items()}
     return Table(
         x=np.concatenate(blocks, axis=1, dtype=np.float32),
         y=np.array([income.startswith(">50K") for income in table["income"]], dtype=np.int64),

@@ -46,7 +46,7 @@ def test_matched_or_refused_with_both_spellings(seed):
 @pytest.mark.parametrize("no, yes, unknown", [("0", "1", "n/k"), ("0", "1", "-"), (0, 1, "pending"), ("0", "1", " "),
                                               ("no", "yes", "Unknown"), ("no", "yes", "?"), ("no", "yes", None)])
 def test_outcomes_that_are_not_known_count_only_for_selection_rates(no, yes, unknown):
-    with pytest.warns(UserWarning, match="2 of 40 rows have no true label"):
+    with pytest.warns(UserWarning, match="selection rates: 2"):
         assert counted(rows([unknown] * 2 + [yes] * 28 + [no] * 10, [0, 1] * 20)) == (40, 28, 20)
 
 

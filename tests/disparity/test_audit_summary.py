@@ -5,10 +5,11 @@ from dataclasses import replace
 from html.parser import HTMLParser
 
 import numpy as np
+import pandas as pd
 import pytest
 
 from fedlab_widgets import BadInput
-from fedlab_widgets.disparity.audit import Audit
+from fedlab_widgets.disparity.audit import Audit, audit
 from fedlab_widgets.disparity.audit_summary import HIDDEN, MOST_ROWS, hidden, page
 
 pytestmark = pytest.mark.slow
@@ -96,7 +97,7 @@ def test_where_the_figures_are_from():
     text = page(replace(made(BIG), columns=columns, source="bank.csv"))
     assert re.search(r"<h1>Who is predicted “loan granted: yes”\?</h1><p class=who>bank.csv, read on \d{4}-\d\d-\d\d "
                      r"by FedLab Widgets [\d.]+\. Columns: loan_granted \(predictions\), repaid \(true labels\), sex "
-                     r"\(groups\), branch \(clients\)\. 1,200 people, 3 branches; groups: f, m\.", text)
+                     r"\(groups\), branch \(clients\)\. 1,200 rows, 3 branches; groups: f, m\.", text)
 
 
 def test_without_outcomes_nothing_is_said_of_them():
@@ -210,7 +211,7 @@ def test_three_groups_and_an_empty_one(monkeypatch):
 
 
 @pytest.mark.parametrize("counts, words", [
-    ([[[[100, 20], [40, 40]], [[3, 2], [2, 2]]]], "group 'm' has fewer than 10 people.*merge it with another group"),
+    ([[[[100, 20], [40, 40]], [[3, 2], [2, 2]]]], "group 'm' has fewer than 10 rows.*merge it with another group"),
     ([[[[100, 0], [40, 0]], [[100, 0], [40, 0]]]], "every prediction is 'no'")])
 def test_refused(counts, words, tmp_path):
     with pytest.raises(BadInput, match=words):
@@ -239,13 +240,30 @@ def test_two_pages(tmp_path):
         assert written.startswith(b"%PDF") and len(re.findall(rb"/Type\s*/Page\b", written)) == 2
 
 
+def numbers_in(text):
+    return {*re.findall(r"\d[\d.]*", text.split("<h2>Limitations")[0])}
+
+
 def test_a_group_under_ten_people_is_named_and_changes_no_number():
-    large = np.array([[[[100, 20], [40, 40]], [[50, 40], [20, 70]]]])
-    small = np.concatenate([large, [[[[3, 2], [1, 1]]]]], 1)
-    pages = [page(Audit(counts, names, ("no", "yes"), 1)) for counts, names in ((large, "fm"), (small, "fmx"))]
-    note = "Groups of fewer than 10 people are left out: x."
-    assert note in pages[1]
-    with pytest.raises(BadInput, match="'x'"):   # 387 minus the people on the page would be its size
-        page(Audit(small, "fmx", ("no", "yes"), 1, notes=("50 of 387 rows have no true label",)))
-    assert {*re.findall(r"\d[\d.]*", pages[1].split("<h2>Limitations")[0])} == {
-        *re.findall(r"\d[\d.]*", pages[0].split("<h2>Limitations")[0]), "10"}
+    rng = np.random.default_rng(0)
+    rows = pd.DataFrame({"y": rng.integers(0, 2, 607), "p": rng.integers(0, 2, 607), "site": "a"})
+    rows["g"] = ["f", "m"] * 300 + ["x"] * 7
+    rows["y"] = rows.y.where(rows.index >= 50)
+    with pytest.warns(UserWarning, match="50"):
+        pages = [page(audit(rows[:n], prediction="p", outcome="y", group="g", client="site")) for n in (600, 607)]
+    assert "Groups of fewer than 10 rows are left out: x." in pages[1]
+    assert numbers_in(pages[1]) == numbers_in(pages[0]) | {"10"}
+
+
+def test_an_id_makes_intervals_and_suppression_count_persons():
+    rng = np.random.default_rng(0)
+    persons = pd.DataFrame({"p": rng.integers(0, 2, 406), "g": ["f", "m"] * 200 + ["x"] * 6, "site": "a"})
+    visits = persons.loc[persons.index.repeat(5)].reset_index(names="patient").sample(frac=1, random_state=0)
+    roles = {"prediction": "p", "group": "g", "client": "site"}
+    large = visits[visits.g != "x"]
+    gaps = [each.reading.gap for each in (audit(persons[:400], **roles), audit(large, **roles, id="patient"))]
+    assert (gaps[1].low, gaps[1].high) == pytest.approx((gaps[0].low, gaps[0].high), abs=0.2)
+    assert audit(large.assign(patient=None), **roles, id="patient").persons is None
+    # The 30 rows of group x are of six persons.
+    headers = [Tables(page(audit(visits, **roles, id=id))).tables[0][0] for id in (None, "patient")]
+    assert [len(header[1:]) for header in headers] == [3, 2]

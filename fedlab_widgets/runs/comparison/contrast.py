@@ -296,6 +296,8 @@ def _withheld_epsilon(before: Record, after: Record) -> str:
         return translate("ε is not compared, because the mechanism, the protected unit or δ differs.")
     if len({each.not_covered for each in guarantees if each.epsilon != math.inf}) > 1:
         return translate("ε is not compared, because it covers other parts of the two models.")
+    if before.client_targets != after.client_targets and len(guarantees) == 2:
+        return translate("ε is not compared, because it differs between clients; the largest is shown.")
     return ""
 
 

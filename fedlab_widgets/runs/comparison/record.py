@@ -229,6 +229,12 @@ class Record:
         return next((each for each in guarantees if each.spent and each.slot not in ("evaluate", "fairness")), None)
 
     @property
+    def client_targets(self) -> tuple[float, ...]:
+        """Each client's target epsilon, if these differ."""
+        target = self.experiment and getattr(self.experiment.local.optimiser_in_force, "epsilon", None)
+        return target if isinstance(target, tuple) and len(set(target)) > 1 else ()
+
+    @property
     def pools(self) -> bool:
         """Whether the clients' samples are pooled for training."""
         return self.experiment.distribute.pools if self.experiment else self.start.pooled > 0

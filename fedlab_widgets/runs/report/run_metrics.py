@@ -133,9 +133,12 @@ def _gap_metric(name: str, kind: GapMetric, signed: bool) -> Metric:
     unit, pair = "%" if kind.is_ratio else "points", name[len(kind.name) + 1:-1]
     if not pair:
         return Metric(name, label if kind.is_ratio else f"{label}, absolute", unit, kind.is_ratio)
+    groups = pair.split(kind.operator)   # as the user typed them; more than two if a group's name has the operator
     if signed and len(kind.among) == 1:
-        return Metric(name, f"{label}, {pair.replace(' - ', ' − ')}", unit, signed=not kind.is_ratio)
-    return Metric(name, f"{label}, between {pair.replace(kind.operator, ' and ', 1)}", unit, kind.is_ratio)
+        shown = " − ".join(groups) if len(groups) == 2 and not kind.is_ratio else pair
+        return Metric(name, f"{label}, {shown}", unit, signed=not kind.is_ratio)
+    shown = f"between {' and '.join(groups)}" if len(groups) == 2 else f"absolute, {pair}"
+    return Metric(name, f"{label}, {shown}", unit, kind.is_ratio)
 
 
 def claimed_headline(claim: str, usual: Headline, events: Sequence[Event]) -> Headline:

@@ -35,10 +35,9 @@ ROLES = {   # what a control is called, and the word its "?" says
     "outcome": ("True label", "true label"), "prediction": ("Prediction", "prediction"),
     "group": ("Sensitive attribute", "sensitive attribute"), "client": ("Client column", "client column of "
                                                                                             "predictions"),
-    "favourable": ("Favourable label", "favourable label")}
+    "id": ("ID column", "ID column of predictions"), "favourable": ("Favourable label", "favourable label")}
 SAID = "<p>The predictions are in <b>{prediction}</b>; the true labels are in <b>{outcome}</b>.</p>"
-ABOUT = ("Audit the predictions of any model for group fairness. The table needs one row per person. Nothing is "
-         "trained.")
+ABOUT = "Audit the predictions of any model for group fairness. Nothing is trained."
 ALONE = "Without true labels, only selection rates are compared, not accuracy or error rates."
 FADED = "<style>.fl-audit-outdated{opacity:.4}</style>"
 SLOW = "Computing the null range, which takes a moment with three or more groups …"
@@ -95,7 +94,7 @@ class AuditTab(w.VBox):
             roles = {role: chosen(c) for role, c in self.controls.items()}
         if table is None:
             raise BadInput("no table is loaded; choose a file, or try the example")
-        good = roles.pop("favourable")
+        good, person = roles.pop("favourable"), roles.pop("id")
         if roles["prediction"] is None:
             raise BadInput("no prediction column is selected; choose it above")
         roles["group"], bins = self.groups.chosen()
@@ -105,7 +104,7 @@ class AuditTab(w.VBox):
         _must_be_labels(table.frame[roles["prediction"]])
         if good is None:
             raise BadInput("no favourable label is selected; choose above which label is good to get")
-        told = audit(used, **roles, bins=bins, favourable=good, source=name)
+        told = audit(used, **roles, id=person, bins=bins, favourable=good, source=name)
         alone = "" if told.labelled.truth_known else ALONE
         told = replace(told, notes=tuple(filter(None, (said, *table.notes, *told.notes, alone))))
         if len(told.groups) > 2:
@@ -138,6 +137,7 @@ class AuditTab(w.VBox):
         with self._mutex:
             self._quiet, taken = True, []
             offer_labels(self.controls["favourable"], ())
+            offer(self.controls["id"], frame.columns, None, none=True)
             for role in ("prediction", "outcome", "group", "client"):
                 found = guess_columns.guess(frame, role, tuple(taken))
                 if role == "group":

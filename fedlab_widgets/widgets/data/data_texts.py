@@ -99,6 +99,10 @@ WORDS = {
         explain("client").sentence + " This column assigns each row to a client.",
         "branch: each branch of a bank is a client.",
         "Choose none: the rows are then split at random among five synthetic clients."),
+    "ID column of predictions": Word(
+        "This column identifies persons who have several rows. Intervals then count persons, not rows.",
+        "patient: each patient has one row per visit.",
+        "Choose none if each person has one row."),
     "audit": Word(
         "Computes selection rates by group and client, with confidence intervals. Nothing is trained.",
         "A high income is predicted for 9% of 651 women and 23% of 1,349 men.",

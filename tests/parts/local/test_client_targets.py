@@ -93,3 +93,9 @@ def test_the_lab_keeps_the_targets_and_gives_another_mechanism_the_smallest():
     assert lab.experiment.local.epsilon == (4, 0.5, 4, 3)
     lab.setup.handle({"op": "set", "key": "privatise", "value": "central_dp"})
     assert lab.experiment.privatise.epsilon == 0.5
+
+
+@pytest.mark.slow
+def test_equal_largest_epsilons_are_not_called_equal_privacy(tmp_path):
+    own, shared = (fl.run(hospitals(each), tmp_path / str(i), progress=False) for i, each in enumerate([TARGETS, 4.0]))
+    assert fl.difference(own, shared).verdicts["epsilon"] is None

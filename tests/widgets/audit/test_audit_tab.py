@@ -28,7 +28,7 @@ def text(widget) -> str:
 
 
 def values(tab) -> dict:
-    return {role: control.value for role, control in tab.controls.items()}
+    return {role: control.value for role, control in tab.controls.items() if role != "id"}
 
 
 def test_columns_are_guessed_and_read(tab):
@@ -65,7 +65,7 @@ def test_rows_without_a_true_label_count_for_selection_rates_also_in_the_summary
     table = pd.concat([TABLE] * 10, ignore_index=True)
     table.loc[(table.prediction == "no") & (table.index >= 240), "repaid"] = None
     tab.chooser.show(table, "loans.csv")
-    with pytest.warns(UserWarning, match="245 of 800"):
+    with pytest.warns(UserWarning, match="245"):
         tab.read()
     assert [rate.rate for rate in tab.panel.reading.rates] == [0.375, 0.75]
     recall = (table.prediction == "yes")[table.repaid == "yes"].groupby(table.sex).mean()
@@ -75,6 +75,13 @@ def test_rows_without_a_true_label_count_for_selection_rates_also_in_the_summary
     saved = html.unescape(tab.audit.save(tmp_path / "a.html").read_text())
     for said in (text(tab.status).strip(), tab.audit.reading.verdict, "37.5%", "75.0%", f"{recall['f']:.1%}"):
         assert said in saved
+
+
+def test_the_id_column_reaches_the_audit(tab):
+    tab.chooser.show(pd.concat([TABLE.reset_index(names="patient")] * 3), "visits.csv")
+    tab.controls["id"].value = "patient"
+    tab.read()
+    assert tab.audit.persons.samples_per_id == 3
 
 
 def test_a_decision_is_not_taken_for_the_truth(tab):
@@ -122,7 +129,7 @@ def test_rows_with_gaps_are_left_out_and_counted(tab):
     table["comment"] = None   # gaps in other columns do not matter
     tab.chooser.show(table, "loans.csv")
     tab.read()
-    assert "2 of 80 rows lack" in text(tab.status)
+    assert "2 rows lack" in text(tab.status)
     assert tab.panel.frozen.counts.sum() == 78
 
 

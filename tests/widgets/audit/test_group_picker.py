@@ -116,7 +116,7 @@ def test_gaps_in_a_column_with_ranges_are_left_out(tab):
     tab.chooser.show(frame, "loans.csv")
     tab.controls["group"].value = "age"
     tab.groups.ranges[0].value = "2"
-    assert "15 of 80 rows lack" in pressed(tab) and tab.audit.counts.sum() == 65
+    assert "15 rows lack" in pressed(tab) and tab.audit.counts.sum() == 65
 
 
 def test_the_summary_is_saved_and_said_where(tab, tmp_path):

@@ -59,4 +59,4 @@ def test_codes_keep_their_spelling_in_both_panels():
     panel.outcome.value = "outcome"
     assert panel.plan.report.clients == tab.audit.clients == ("1.1", "1.10", "02")
     assert [label for label, _ in tab.controls["favourable"].options] == ["Choose…", "0", "1", "n/k"]
-    assert tab.audit.labelled.counts[:, :, 1].sum() == 24 and "1 of 61 rows have no true label" in tab.status.value
+    assert tab.audit.labelled.counts[:, :, 1].sum() == 24 and "selection rates: 1" in tab.status.value
