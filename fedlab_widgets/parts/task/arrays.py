@@ -36,7 +36,7 @@ from .supervised import Supervised
 SCHEMAS: dict[str, dict] = {}   # of the tasks that were made from tables, by fingerprint; see `table_schema`
 REREADERS: dict[str, Callable[[], None]] = {}   # by fingerprint, what reads the files of a stored run again
 SPLIT_KEYS = ("times", "ids", "held_out", HASHES)
-STORAGE = ("keep_rows", "memory_only")   # fields that change no result
+STORAGE = ("keep_rows", "memory_only", "text_labels")   # fields that change no result
 UNTITLED = "my data"
 
 

@@ -258,7 +258,8 @@ class Contents:
         scan.targets = None
         source.batch_size = evaluation_batch(scan.input_size, scan.target_size * width)
         self.fields |= {"kind": kind, "width": width, "labels": names, "target_dims": 0 if single else len(shape),
-                        "float_labels": single and floating, "column_labels": single and bool(shape)}
+                        "float_labels": single and floating, "column_labels": single and bool(shape),
+                        "text_labels": bool(source.format.class_names)}
 
     def _classes(self) -> tuple[int | None, tuple[str, ...]]:
         """The number and names of the classes, as far as the user or the dataset declares them."""

@@ -110,6 +110,10 @@ class Datasets(UserObject, Supervised):
     def _original_images(self) -> dict[str, Any] | None:
         return image_format(self.shape[1:]) if self.originals.endswith("images") else None
 
+    def _class_values(self, labels: Sequence[str]) -> list[Any]:
+        """A Dataset's targets are class indices, whatever names these have, unless they are strings."""
+        return [*labels] if self.text_labels else [*range(len(labels))]
+
     def backbone_inputs(self, data: Data) -> RawInputs | None:
         if self.originals and (self.value.scan.random or not self.value.scan.repeatable):
             raise BadInput(raw_inputs.AUGMENTED)
@@ -165,7 +169,7 @@ class Datasets(UserObject, Supervised):
                            "was for this run.")
         given = given._as_read_for(self.sha256)
         # A run keeps the rules that it began with.
-        kept = ["disjoint_test", "stratified", "scaling_follows_model", "whole_persons", "keep_rows"]
+        kept = ["disjoint_test", "stratified", "scaling_follows_model", "whole_persons", "keep_rows", "text_labels"]
         if not self.shared_split:
             kept += ["shared_split", "own_test_set", "own_hashes", "originals"]
             kept += ["target_mean", "target_std"] if self.target_std and given.target_std else []

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import lru_cache
 from typing import Any, ClassVar, Literal
@@ -66,6 +66,8 @@ class Supervised(Classification):
     channel_masks: bool = Field(False, description="whether targets are one binary mask per output channel")
     float_labels: bool = Field(False, description="whether class labels were given as floats")
     column_labels: bool = Field(False, description="whether class labels were given with shape [n, 1]")
+    text_labels: bool = Field(False, title="text labels", json_schema_extra=OMIT_DEFAULT,
+                              description="whether class labels were given as strings that could pass for other values")
     probabilities: bool = Field(False, description="whether the model returns probabilities instead of logits")
     class_axis: Literal[1, -1] | None = Field(None, description="axis of the classes in per-token outputs")
     ignore_index: int = Field(IGNORE, description="target value of pixels or tokens that are ignored")
@@ -189,6 +191,9 @@ class Supervised(Classification):
         classes = max(self.outputs, 2) if self.kind in ("classification", "segmentation") else self.outputs
         return {name: getattr(self, name) for name in same} | {
             "client_names": self._client_names, "labels": self.labels or tuple(map(str, range(classes)))}
+
+    def _class_values(self, labels: Sequence[str]) -> list[Any]:
+        return [*labels] if self.text_labels else super()._class_values(labels)
 
     def adapted_to(self, data: Data) -> Supervised:
         if data.probabilities and not self.probabilities:
