@@ -296,7 +296,7 @@ def _keep_originals(made: TableTask, found: Pictures, validation_set: Pictures |
     if len(photos) == made.task.shape[0] + made.task.validation_samples:
         rows = rows_of(made.task)
         rows[DIGESTS] = np.stack([np.frombuffer(photo.digest, np.uint8) for photo in photos])
-        rows.photos = {photo.digest: photo for photo in photos}
+        rows.photos = photos
 
 
 def _report(made: TableTask, found: Pictures, rows: PhotoRows | None) -> None:

@@ -3,18 +3,34 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from ...core.identifiers import clean
 from ...readers.held_out_clients import TEST_CLIENT
+from . import arrays
 
 if TYPE_CHECKING:
     from .table_encoding import Encoded
 
 Arrays = dict[str, np.ndarray]
 Names = dict[str, tuple[str, ...]]
+
+
+def image_paths(task: object) -> tuple[np.ndarray, np.ndarray] | None:
+    """The absolute path of each sample in `x` and in `test_x` of `task.load()`; None unless they are image files.
+
+    Only the process that has read the files knows them. They may name patients, so they must not be stored.
+    """
+    if not isinstance(task, arrays.Arrays) or not (photos := (rows := arrays.rows_of(task)).photos):
+        return None
+    if not all(isinstance(photo.source, Path) for photo in photos):
+        return None
+    paths, is_test = np.array([str(photo.source) for photo in photos], dtype=object), task._test_mask().numpy()
+    split, validated = np.split(paths, [len(is_test)])
+    return np.concatenate([split[~is_test], validated]), split[is_test & (rows["group"] >= 0)]
 
 
 def as_stored(encoded: Encoded, has_groups: bool, clients: Sequence[str] | np.ndarray | None) -> Encoded:

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -39,7 +40,7 @@ class Photo:
         return content
 
 
-PhotoSet = dict[bytes, Photo]  # a task's originals by their digests
+PhotoSet = Sequence[Photo]  # a task's originals, in the order of its digests
 
 
 def photo_inputs(
@@ -48,9 +49,10 @@ def photo_inputs(
     """The originals of a task. Those of its own validation set follow the ones that the mask `is_test` covers."""
     is_test = np.pad(is_test, (0, len(digests) - len(is_test)))
     ordered = [row.tobytes() for row in (*digests[~is_test], *digests[is_test])]
+    by_digest = cache(lambda: {photo.digest: photo for photo in photos() or ()})
 
     def read(positions: np.ndarray) -> Iterator[Any]:
-        if (known := photos()) is None:
+        if not (known := by_digest()):
             fix = advice("data", READ_AGAIN)
             raise BadInput(f"the features are not cached, and run folders hold no originals; {fix}")
         for i in positions:
