@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from itertools import zip_longest
 from typing import Annotated, Any, ClassVar
@@ -10,6 +10,7 @@ from typing import Annotated, Any, ClassVar
 import torch
 from pydantic import Field, NonNegativeInt
 
+from ...core.data.class_values import written_values
 from ...core.data.client_data import Data, Shards
 from ...core.data.favourable import unnamed_class
 from ...core.data.metrics import Metric
@@ -136,6 +137,9 @@ class SiteTables(Classification):
 
     def scoring(self, data: Data) -> tuple[Metric, ...]:
         return self.stand_in().scoring(data)
+
+    def _class_values(self, labels: Sequence[str]) -> list[Any]:
+        return written_values(labels)
 
     def table_schema(self) -> dict[str, Any] | None:
         return self.table.stored(self.scales) if self.table else None

@@ -13,6 +13,7 @@ import torch
 from pydantic import Field
 from torch import Tensor, nn
 
+from ...core.data.class_values import written_values
 from ...core.data.client_data import Data
 from ...core.data.favourable import unnamed_class
 from ...core.data.metrics import Metric, named
@@ -193,7 +194,7 @@ class Supervised(Classification):
             "client_names": self._client_names, "labels": self.labels or tuple(map(str, range(classes)))}
 
     def _class_values(self, labels: Sequence[str]) -> list[Any]:
-        return [*labels] if self.text_labels else super()._class_values(labels)
+        return [*labels] if self.text_labels else written_values(labels)
 
     def adapted_to(self, data: Data) -> Supervised:
         if data.probabilities and not self.probabilities:

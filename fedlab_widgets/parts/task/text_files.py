@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
 from typing import Any, ClassVar, Literal
 
 from pydantic import Field
 
+from ...core.data.class_values import written_values
 from ...core.data.client_data import Data
 from ...core.errors import BadInput
 from ...core.spec.part import OMIT_DEFAULT, part
@@ -115,6 +116,9 @@ class TextFiles(TextTask):
     def _format(self) -> Format:
         names = tuple(name.strip() for name in self.column_names.split(",")) if self.column_names else None
         return Format(names=names, wanted=self._columns.named)
+
+    def _class_values(self, labels: Sequence[str]) -> list[Any]:
+        return written_values(labels)
 
     def external_files(self) -> dict[str, str]:
         """Fingerprints of what is read from outside the run folder; see `file_fingerprints`."""
