@@ -17,6 +17,7 @@ from sklearn.base import BaseEstimator
 
 import fedlab_widgets as fl
 from fedlab_widgets.engine.build_world import cpu_world
+from fedlab_widgets.runs.export.held_out import held_out_indices
 
 from .cases import case
 from .scores import evaluated_once, pooled_training_samples
@@ -52,6 +53,11 @@ class GivenScores(BaseEstimator):
         return x[:, 0]
 
 
+def tested(run):
+    """The predictions for the test set, with classes as indices."""
+    return held_out_indices(run, "test", None, run._checkpoint(run.selected_round is not None), thresholds=True)
+
+
 def scores(metric, test, predictions=None):
     """The task's metric, recall and any gaps. Log loss is the model's own, before thresholds."""
     y, is_own = test.targets, predictions is None
@@ -85,10 +91,10 @@ def results(e, mitigations):
             run = fl.run(e.changed(**changes), progress=False, workers=1)
         except fl.BadInput:
             return {"refused": 1}
-        return scores(run.metric, run.predict(on="test")) if run.status == "finished" else {"failed": 1}
+        return scores(run.metric, tested(run)) if run.status == "finished" else {"failed": 1}
 
     plain = fl.run(e, progress=False, workers=1)
-    test = plain.predict(on="test")
+    test = tested(plain)
     yield "default", scores(plain.metric, test)
     yield "majority class", scores(plain.metric, test, np.full_like(test.targets, np.bincount(test.targets).argmax()))
     yield "ε = 8", trained(local=PRIVATE)

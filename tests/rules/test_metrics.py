@@ -54,7 +54,7 @@ def expected(name, held, among=slice(None)):
     scores = None if scorer._response_method == "predict" else held.probabilities[among]
     if held.positive is not None and (key in (*CLASSES, "roc_auc", "average_precision") or "likelihood" in key):
         y, predicted = y == held.positive, predicted == held.positive
-        scores = None if scores is None else scores[:, held.positive]
+        scores = None if scores is None else scores[:, held.labels.index(str(held.positive))]
     elif key in ("roc_auc", "average_precision"):
         y = np.eye(3)[y] if y.ndim == 1 else y
         return np.nanmean([function(a, b) for a, b in zip(y.T, scores.T, strict=True) if a.any()])
@@ -62,6 +62,7 @@ def expected(name, held, among=slice(None)):
         options["average"] = "macro"
     elif scores is not None and scores.shape[1] == 2:
         scores = scores[:, 1]
+        y = y == held.labels[1]
     if key in ("r2", "matthews_corrcoef") and len(set(y)) == 1 or key == "average_precision" and not y.any():
         return math.nan
     if "likelihood" in key:
@@ -97,7 +98,7 @@ def test_every_metric_on_the_test_set(kind, tmp_path):
     run = trained(tmp_path, kind, names)
     held = fl.open_run(run.path).predict(task=run.experiment.task)
     assert dict(run.history.iloc[-1][names]) == same({name: expected(name, held) for name in names})
-    assert held.positive == {"binary": 0, "one of three": 2}.get(kind)
+    assert held.positive == {"binary": "attack", "one of three": 2}.get(kind)
     assert kind != "regression" or held.targets.min() == same(1000)
 
 

@@ -47,7 +47,7 @@ def of_predictions(function, **options):
 
 CLASSIFICATION = {
     "accuracy": ("test", of_predictions(metrics.accuracy_score)),
-    "loss": ("test", lambda s, at: -np.log(s.probabilities[at, s.targets[at]]).mean()),
+    "loss": ("test", lambda s, at: -np.log(s.probabilities[at, s.targets[at].astype(int)]).mean()),
     "auc": ("test", lambda s, at: metrics.roc_auc_score(s.targets[at], s.probabilities[at, 1])),
     "f1": ("test", of_predictions(metrics.f1_score)),
     "precision_macro": ("test", of_predictions(metrics.precision_score, average="macro")),

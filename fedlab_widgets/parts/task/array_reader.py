@@ -157,7 +157,7 @@ def _held_out(argument: str, given: Any, train: SampleTable, unlabelled: Any) ->
         tables = [_separate_set(argument, given, train)]
     else:
         return given
-    samples = SampleTable.joined(tables)
+    samples = SampleTable.joined(tables).numbered()
     samples = samples.only(~is_unlabelled(samples.columns["target"], unlabelled))
     if not len(samples):
         raise BadInput(f"{argument} x has shape {samples.input.shape}. Give at least one labelled sample.")

@@ -25,10 +25,13 @@ class Rows(dict[str, np.ndarray]):
     Attributes:
         title: The task's.
         photos: The original images, if this process has read them from files.
+        positions: If this process has read them, where the samples were that no fingerprinted array locates: those of
+            a separate "test" or "validation" set, or all "texts".
     """
 
     title = ""
     photos: PhotoSet | None = None
+    positions: Mapping[str, np.ndarray] = {}
     _earlier_readings: tuple[Callable[[], str], ...] = ()
     _earlier: dict[str, Rows] | None = None
 

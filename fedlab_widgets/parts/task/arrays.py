@@ -198,6 +198,17 @@ class Arrays(Supervised):
             return data
         return _with_validation_samples(data, held | {"x": _floats(held["x"]), "y": self.scaled(held["y"]).to(y.dtype)})
 
+    def _positions(self, data: Data) -> tuple[np.ndarray, np.ndarray] | None:
+        if data.index is None or "join" in (schema_of(self) or ()):
+            return None
+        rows, index = rows_of(self), data.index.numpy().copy()
+        if not rows.positions and (self.appended or (index < 0).any()):
+            return None
+        index[index < 0] = rows.positions.get("validation", -1)
+        if data.test_index is not None:
+            return index, data.test_index.numpy()
+        return index, rows.positions["test"][rows["group"][-self.appended:] >= 0]
+
     def _placeholders(self) -> Data:
         """Data of this form that are all zeros, for a process that lacks the samples."""
         x, y = torch.zeros(2, *self.shape[1:]), torch.zeros(2, dtype=torch.int64)

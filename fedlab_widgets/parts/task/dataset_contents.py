@@ -29,7 +29,7 @@ from ...readers.samples.own_hashes import row_hashes
 from ...readers.samples.sample_keys import with_keys
 from ...readers.samples.sample_table import SampleTable, declared_order, gap_note, gaps_in
 from ...readers.torch_data.batch_format import CannotBeBatched
-from ...readers.torch_data.dataset_reader import Reader, is_hugging_face
+from ...readers.torch_data.dataset_reader import Reader, is_hugging_face, positions_in
 from ...readers.torch_data.dataset_source import DatasetSource
 from ...readers.torch_data.sample_origins import origins
 from ...readers.unlabelled import is_unlabelled, links, marker_notes
@@ -59,9 +59,8 @@ class Contents:
         clients, tests = request.readers()
         train = list(clients.values())
         self.source = DatasetSource([*train, *tests])
-        starts = np.cumsum([0, *(reader.size for reader in train)])
-        self.size = int(starts[-1])
-        self.positions = np.concatenate([start + r.positions for start, r in zip(starts, train, strict=False)])
+        self.size = sum(reader.size for reader in train)
+        self.positions = positions_in(train)
         self.held_out = {argument: [r for r in tests if r.name == argument] for argument in HELD_OUT}
         self.validation_start = len(self.source) - sum(map(len, self.held_out["validation"]))
         self.notes = [note for reader in self.source.readers for note in reader.notes]

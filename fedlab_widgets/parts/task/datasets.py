@@ -9,6 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, ClassVar, Literal, Self
 
+import numpy as np
 import torch
 from pydantic import Field
 from torch import Tensor
@@ -27,6 +28,7 @@ from ...readers.client_names import meaningful_names
 from ...readers.features import raw_inputs
 from ...readers.features.raw_inputs import RawInputs
 from ...readers.samples.sample_table import one_group_each
+from ...readers.torch_data.dataset_reader import positions_in
 from ...readers.torch_data.originals import image_format
 from ...readers.user_arrays import without_tensors
 from .array_fields import LARGE_TARGET, named_classes, scaling
@@ -148,6 +150,12 @@ class Datasets(UserObject, Supervised):
                     source_size=contents.size, test_index=index[test] if contents.request.test is None else None,
                     **fields)
         return data.with_validation_set(len(validation)) if len(validation) else data
+
+    def _positions(self, data: Data) -> tuple[np.ndarray, np.ndarray]:
+        contents: Contents = self.value
+        train, validation, test, _, _ = sets_of(contents, self)
+        positions = np.concatenate([contents.positions, *map(positions_in, contents.held_out.values())])
+        return positions[torch.cat([train, validation]).numpy()], positions[test.numpy()]
 
     def refreshed(self) -> Self:
         contents, task = self.value.refreshed(), self

@@ -15,7 +15,7 @@ from ...readers.samples.sample_table import SampleTable
 from ...readers.samples.splitting import Split, Splitting, split
 from ...readers.unlabelled import links
 from . import array_fields, array_store
-from .arrays import Arrays, earlier_read_as, task_of
+from .arrays import Arrays, earlier_read_as, rows_of, task_of
 from .objective import Options
 from .table_encoding import Encoded, encode, encode_validation
 
@@ -110,6 +110,10 @@ def _task(table: SampleTable, arguments: Arguments) -> TableTask:
     if parts.validation is not None:
         task, more = _with_validation(task, parts.validation, encoded)
         notes = [*notes, *more]
+    separate = {"test": splitting.test, "validation": splitting.validation}
+    rows_of(task).positions = {
+        name: given.row for name, given in separate.items() if isinstance(given, SampleTable) and given.row is not None
+    }
     scale_targets = arguments.scale_targets
     if task.kind == "regression" and (arguments.options.loss is None if scale_targets is None else scale_targets):
         task = task.with_scaled_targets().model_copy(update={"scaling_follows_model": scale_targets is None})

@@ -93,6 +93,12 @@ class Texts(TextTask, arrays.Arrays):
             rows["labels"] = self.scaled(torch.from_numpy(rows["labels"])).float().numpy()
         return data_of(rows, self.tokenizer, **fields)
 
+    def _positions(self, data: Data) -> tuple[np.ndarray, np.ndarray] | None:
+        if (positions := arrays.rows_of(self).positions.get("texts")) is None:
+            return None
+        rows = self._split_rows()
+        return positions[~rows["test"]], positions[rows["test"] & (rows.get("group", 0) >= 0)]
+
     def _placeholders(self) -> Data:
         rows = {"tokens": np.zeros(4, np.int64), "lengths": np.array([2, 2]), "test": np.array([False, True])}
         fields = self._fields_without_rows()
@@ -156,6 +162,7 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
         return kept(old.rows, old.names, name)
 
     REPORTS[task.sha256] = report
+    arrays.rows_of(task).positions = {"texts": corpus.positions[tokens.origin]}
     if None in corpus.values.get("group", ()) and not columns.needs_group:
         arrays.earlier_read_as(task, lambda: tokenised_task(
             texts, tokenizer, columns._replace(needs_group=True), name, keep_rows, test, validation, context, encoding,

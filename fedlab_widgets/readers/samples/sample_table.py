@@ -10,7 +10,7 @@ import numpy as np
 
 from ...core.identifiers import combinations
 
-COLUMNS = ("input", "target", "client", "group", "id", "time", "hash", "is_test", "is_validation", "index")
+COLUMNS = ("input", "target", "client", "group", "id", "time", "hash", "is_test", "is_validation", "index", "row")
 
 
 @dataclass(frozen=True, eq=False)
@@ -29,6 +29,7 @@ class SampleTable:
         is_validation: Likewise the validation set.
         has_separate_test_set: Whether the test samples were given apart, so that their clients may be misspelt.
         index: Each sample's position in the user's training data, if it is part of them and not at its own.
+        row: In a separate test or validation set, each sample's position before any were left out.
         source_size: The length of those data, if the table has left some out and `index` says which.
         order: For "target", "client" and "group", the order of their names, if the data declare one.
         classes: All classes of a published dataset or a schema. They keep their numbers even if some have no samples.
@@ -47,6 +48,7 @@ class SampleTable:
     is_validation: np.ndarray | None = None
     has_separate_test_set: bool = False
     index: np.ndarray | None = None
+    row: np.ndarray | None = None
     source_size: int | None = None
     order: Mapping[str, Sequence[Any]] = field(default_factory=dict)
     classes: tuple[str, ...] = ()
@@ -87,6 +89,10 @@ class SampleTable:
             return self
         columns: dict[str, Any] = {name: values[mask] for name, values in self.columns.items()}
         return replace(self, **columns)
+
+    def numbered(self) -> SampleTable:
+        """The samples with their present positions as `row`."""
+        return replace(self, row=np.arange(len(self)))
 
     def of_client(self, names: Any) -> SampleTable:
         """The held-out samples with the name of their client: one for all, one for each, or None."""

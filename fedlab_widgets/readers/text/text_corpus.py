@@ -83,6 +83,15 @@ class Corpus:
     keys: dict[str, list[Any]] = field(default_factory=dict)
     kind: str = "classification"
     target_names: tuple[str, ...] = ()
+    starts: tuple[int, ...] = ()   # of the separate test and validation sets
+
+    @property
+    def positions(self) -> np.ndarray:
+        """The position of each text among those with which it was given."""
+        positions = np.arange(len(self.texts))
+        for start in self.starts:
+            positions[start:] -= positions[start:start + 1]
+        return positions
 
     def with_test_set(self, test: Corpus, argument: str = "test") -> Corpus:
         """The corpus with further texts, which are its test set, or its validation set if `argument` says so."""
@@ -97,7 +106,7 @@ class Corpus:
         return Corpus([*self.texts, *test.texts], values, masks["test"],
                       list(dict.fromkeys([*self.notes, *test.notes])), test.used | self.used,
                       list(dict.fromkeys(unused)), masks["validation"], owners, self.keys,
-                      target_names=self.target_names)
+                      target_names=self.target_names, starts=(*self.starts, len(self.texts)))
 
     def drop(self, places: Iterable[int], why: str) -> None:
         """Leave out texts, and say so."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -136,3 +136,10 @@ class Reader:
         if len(drawn) < self.size:
             self.notes.append(f"Only the samples of one pass over {type(sampler).__name__} are used.")
         return drawn
+
+
+def positions_in(readers: Sequence[Reader]) -> np.ndarray:
+    """The position of each sample that is read, with the datasets numbered one after the other."""
+    starts = np.cumsum([0, *(reader.size for reader in readers)])
+    each = [start + reader.positions for start, reader in zip(starts, readers, strict=False)]
+    return np.concatenate(each) if each else np.empty(0, np.int64)

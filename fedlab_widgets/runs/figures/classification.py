@@ -12,7 +12,7 @@ from ...core.errors import BadInput
 from ...core.user_code.cpu_only import cpu_only
 from ...drawing.chart import BEHIND_TEXT, Axis, Cells, Chart, Label, Line, Mark, Points, Shades, style
 from ...drawing.short_names import shortened
-from ..export.held_out import HeldOut, held_out
+from ..export.held_out import HeldOut, held_out_indices
 from ..store.stored_run import StoredRun
 from .over_rounds import started
 
@@ -92,7 +92,7 @@ def _predictions(run: StoredRun, name: str) -> HeldOut:
     run._supply({})
     checkpoint = run._checkpoint(best=run.selected_round is not None)
     with cpu_only(run.events):
-        return held_out(run, on=None, client=None, checkpoint=checkpoint, thresholds=True)
+        return held_out_indices(run, on=None, client=None, checkpoint=checkpoint, thresholds=True)
 
 
 def _source(run: StoredRun, held: HeldOut) -> str:
