@@ -6,6 +6,11 @@ import re
 from collections.abc import Iterable
 
 
+def words_in(name: object) -> set[str]:
+    """The words of a column's name: "patient_ID", "patientId" and "Patient id" hold "patient" and "id"."""
+    return {word.lower() for word in re.findall(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+", str(name))}
+
+
 def listed(words: Iterable[str]) -> str:
     """
     >>> listed(["a", "b", "c"])

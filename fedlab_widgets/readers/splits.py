@@ -16,9 +16,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from ..core.data.stratify import stratified
 from ..core.errors import BadInput
-from ..core.random import seeds
 from ..core.text import listed
 
 TEST_SHARE = 0.2
@@ -128,6 +126,9 @@ def unpacked(text: str) -> np.ndarray:
 
 def random_mask(seed: int, samples: int, share: float, classes: np.ndarray | None = None) -> Tensor:
     """Choose the test samples, stratified by `classes` if given. Stored runs depend on exactly this draw."""
+    from ..core.data.stratify import stratified  # the copy of this file in an export lacks both
+    from ..core.random import seeds
+
     order = seeds.permutations(seeds.keys(seed, "test rows", 0, 0), samples)
     mask = torch.zeros(samples, dtype=torch.bool)
     count = min(max(1, round(share * samples)), samples - 1) if share else 0

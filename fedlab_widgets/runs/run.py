@@ -380,10 +380,10 @@ class Run(StoredRun, MemberHints):
         Without `x`, it predicts the run's own held-out samples, from which the recorded metrics were computed.
 
         Args:
-            x: A data frame or file with the columns of the training table, prepared features (arrays, a
-                Dataset or a DataLoader), a list of texts, or image files, folders and PIL images. A folder's images
-                are sorted by path. After a join, a list or dict of the tables. Scale arrays of pixels for a built-in
-                dataset first, with its `normalise`.
+            x: New samples, in the form that the task's reader took. For a table: a data frame, a file, or an array of
+                raw rows; after a join, a list or dict of the tables. For texts: strings, a frame or a file. For images:
+                files, folders (sorted by path), PIL images or integer pixels. Otherwise arrays, a Dataset or a
+                DataLoader. Scale floats for a built-in dataset first, with its `normalise`.
             client: The ID or name of the client whose personalised model and thresholds are used.
             group: The name of each sample's group. Required with `fl.FairThresholds`, unless x has the sensitive
                 column.
@@ -396,8 +396,9 @@ class Run(StoredRun, MemberHints):
             **objects: After a kernel restart, your own `net` and `task`.
 
         Returns:
-            Class indices into the task's labels; for regression, values in the target's units; for a multi-label task,
-            0 or 1 per label; for segmentation, masks. Example: `run.predict(new_patients, client="cleveland")`.
+            Values of your target, such as 5, True or "spam"; these are class indices for a built-in dataset, and for a
+            Dataset that has them. For a multi-label task, 0 or 1 per label; for segmentation, masks. Example:
+            `run.predict(new_patients, client="cleveland")`.
             Without `x`, an object with the arrays `targets`, `predictions`, `probabilities`, `groups` and `clients`.
 
         Raises:

@@ -8,10 +8,14 @@ import numpy as np
 
 from ..core.errors import BadInput
 from ..core.threads import one_thread
+from ..core.user_code.cpu_only import cpu_only
 from ..disparity.group_gaps import wilson
 from ..disparity.reading import Rate
 from ..engine.build_world import cpu_world
 from ..parts.attack.backdoor import Backdoor
+from ..runs.export.final_model import final_model
+from ..runs.export.model_inputs import NewSamples, in_batches
+from ..runs.export.predict import decisions
 from ..runs.requirements import require_classes, require_features
 
 
@@ -78,6 +82,8 @@ def attack_success(run, attack: Backdoor | None = None) -> AttackSuccess:
                            f"0 to {len(data.labels) - 1}")
         x = data.test_x[other]
         group = np.array(data.groups)[data.test_group[other].numpy()]
-        hits, before = (int(np.sum(run.predict(rows, group=group) == attack.target))
-                        for rows in (attack.triggered(x), x))
+        with cpu_only(run.events):
+            model = final_model(run, None, best=False, thresholds=True, plugged_in=False)
+            hits, before = (int(np.sum(decisions(model, NewSamples(in_batches(rows)), group) == attack.target))
+                            for rows in (attack.triggered(x), x))
     return AttackSuccess(data.labels[attack.target], len(x), hits, before)

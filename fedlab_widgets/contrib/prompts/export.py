@@ -8,14 +8,12 @@ from typing import Any
 import torch
 
 from ...core.errors import BadInput
-from ...core.files import write_new
 from ...core.user_code.cpu_only import cpu_only
 from ...parts.task.benchmarks.austen import CHARACTERS
 from ...runs.export.save_model import save_graph
 from ...runs.store.run_folder import RunFolder
 from ...runs.store.stored_run import StoredRun
 from ...runs.store.trained_model import restored
-from . import label_scores
 from .frozen_models import OnDisk, Shipped
 from .text_prompt import Prompted, TextPrompt, prompted
 
@@ -43,5 +41,4 @@ def write_prompt(net: Prompted, folder: Path) -> dict[str, Any]:
         reader.net.model.save_pretrained(folder / "reader")
         reader.tokenizer.save_pretrained(folder / "reader")
         about |= {"longest": reader.longest}
-    write_new(folder / "label_scores.py", [Path(label_scores.__file__).read_bytes()])
     return {"prompt": about}

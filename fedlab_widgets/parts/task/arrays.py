@@ -227,6 +227,10 @@ class Arrays(Supervised):
             return None
         return {"shape": [*self.shape[1:]], "bits": self.image_bits, "range": [-1, 1]}
 
+    def _input_description(self, shape: list[int]) -> dict[str, Any]:
+        images = self.image_file_schema   # the user has never seen their scaled pixels
+        return {"input": "images", "images": images} if images else super()._input_description(shape)
+
     def backbone_inputs(self, data):
         rows = rows_of(self)
         if DIGESTS not in rows:

@@ -112,6 +112,11 @@ class Datasets(UserObject, Supervised):
     def _original_images(self) -> dict[str, Any] | None:
         return image_format(self.shape[1:]) if self.originals.endswith("images") else None
 
+    def _input_description(self, shape: list[int]) -> dict[str, Any]:
+        if self.has_byte_texts:
+            return {"input": "short texts", "shape": shape, "tidy": False}
+        return super()._input_description(shape) if self.image_file_schema else {"input": "dataset", "shape": shape}
+
     def _class_values(self, labels: Sequence[str]) -> list[Any]:
         """A Dataset's targets are class indices, whatever names these have, unless they are strings."""
         return [*labels] if self.text_labels else [*range(len(labels))]

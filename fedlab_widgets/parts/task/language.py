@@ -88,6 +88,12 @@ class TextTask(Classification):
     def needs_whole_batch(self) -> bool:
         return self.models_language or super().needs_whole_batch   # tokens count equally, so long samples weigh more
 
+    def _input_description(self, shape: list[int]) -> dict[str, Any]:
+        if self.models_language or not is_tokenised(self):
+            return super()._input_description(shape)
+        columns, pairs = cast(Any, self).input_columns
+        return {"input": "tokenised texts", "columns": columns, "pairs": pairs, "context": dict(self)["context"]}
+
     def loss(self, outputs: Tensor, y: Tensor) -> Tensor:
         if not self.models_language:
             return self._for_labels.loss(self, outputs, y)

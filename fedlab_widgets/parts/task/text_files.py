@@ -24,7 +24,8 @@ from ...readers.text.text_formats import Format, text_files
 from ...readers.text.text_input import read_corpus
 from ...readers.text.text_records import Reading, records_of
 from ...readers.text.text_report import TextReport
-from ...readers.text.text_samples import data_of, token_samples
+from ...readers.text.text_samples import token_samples
+from ...readers.text.token_source import data_of
 from ...stored import earlier_texts
 from .array_fields import named_classes
 from .language import TextTask
@@ -92,8 +93,8 @@ class TextFiles(TextTask):
 
     @property
     def input_columns(self) -> tuple[list[str], bool]:
-        """The text columns that were named, and whether new samples are pairs if they have the columns of one."""
-        return self._columns.text_columns, self.reader == "current"
+        """The text columns that were named, and whether the samples are pairs."""
+        return self._columns.text_columns, "second text" in self.report.used.values()
 
     @property
     def report(self) -> TextReport:

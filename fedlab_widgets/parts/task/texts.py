@@ -24,7 +24,8 @@ from ...readers.text.model_folder import fingerprint
 from ...readers.text.text_corpus import Columns, Corpus
 from ...readers.text.text_formats import Format
 from ...readers.text.text_input import read_corpus
-from ...readers.text.text_samples import data_of, token_samples
+from ...readers.text.text_samples import token_samples
+from ...readers.text.token_source import data_of
 from ...readers.text.tokenizer import portable_name
 from ...readers.user_arrays import without_tensors
 from ...stored import earlier_texts
@@ -78,7 +79,7 @@ class Texts(TextTask, arrays.Arrays):
 
     @property
     def input_columns(self) -> tuple[list[str], bool]:
-        """The text columns that were named, and whether new samples are pairs if they have the columns of one."""
+        """The text columns that were named, and whether the samples are pairs."""
         return [self.text_column, *self.more_columns] if self.text_column else [], self.pairs
 
     def external_files(self) -> dict[str, str]:

@@ -5,8 +5,7 @@ Exports contain a copy of this file, so it imports nothing of FedLab Widgets.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import islice
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -24,13 +23,10 @@ class SavedBackbone:
     Args:
         folder: What `save_pretrained` wrote.
         reads_images: Whether the samples are PIL images, and not texts.
-        context: The most tokens of a text.
         pooling: How a text's tokens become one vector, by the names of sentence-transformers. Several are joined.
     """
 
-    def __init__(
-        self, folder: Path, reads_images: bool, context: int = MOST_TOKENS, pooling: Sequence[str] = MEAN
-    ) -> None:
+    def __init__(self, folder: Path, reads_images: bool, pooling: Sequence[str] = MEAN) -> None:
         import transformers as hf
 
         model, report = hf.AutoModel.from_pretrained(
@@ -43,13 +39,13 @@ class SavedBackbone:
             model.config.mask_ratio = 0.0
         tower = getattr(model, "vision_model" if reads_images else "text_model", model)  # CLIP has both
         self.module = (tower.get_encoder() if model.config.is_encoder_decoder else tower).eval()
-        self._reads_images, self._context, self._pooling = reads_images, context, pooling
+        self._reads_images, self._pooling = reads_images, pooling
         loader: Any = hf.AutoImageProcessor if reads_images else hf.AutoTokenizer
         self._preprocess = loader.from_pretrained(folder, **LOCAL)
         if not reads_images:
             self._preprocess.pad_token = self._preprocess.pad_token or self._preprocess.eos_token
             self._preprocess.padding_side = "right"
-            self._context = min(context, self._preprocess.model_max_length)
+            self._context = min(MOST_TOKENS, self._preprocess.model_max_length)
 
     def prepared(self, samples: Iterable[Any]) -> dict[str, Tensor]:
         """The model's inputs. Images are reduced one at a time, since each may take 100 MB."""
@@ -93,18 +89,3 @@ def _of_tokens(tokens: Tensor, mask: Tensor, mode: str) -> Tensor:
 def with_norm(features: Tensor, norm: float) -> Tensor:
     """Each sample's features scaled to a norm. No statistic of other samples enters, so it costs no privacy."""
     return norm * torch.nn.functional.normalize(features, dim=1)
-
-
-def batches_of(backbone: Any, samples: Iterable[Any], count: int) -> Iterator[Any]:
-    """`count` images or texts, prepared batch by batch."""
-    rest = iter(samples)
-    for _ in range(0, count, BATCH):
-        yield backbone.prepared(islice(rest, BATCH))
-
-
-@torch.no_grad()
-def exported_features(folder: Path, about: Mapping[str, Any], samples: Iterable[Any], count: int) -> Tensor:
-    """The inputs of an export's head. `about` is the entry "backbone" of its `model.json`."""
-    backbone = SavedBackbone(folder / "backbone", about["reads_images"], about["context"], about["pooling"])
-    features = torch.cat([*map(backbone, batches_of(backbone, samples, count))])
-    return with_norm(features, about["norm"])

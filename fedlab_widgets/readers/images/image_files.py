@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import io
 import os
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -106,7 +106,7 @@ def scaled(sources: Sequence[Any], form: Mapping[str, Any]) -> np.ndarray:
     return x
 
 
-def originals(sources: Sequence[Any], bits: int) -> Iterator[Image.Image]:
+def originals(sources: Iterable[Any], bits: int) -> Iterator[Image.Image]:
     """New images at their own size, one at a time."""
     for i, source in enumerate(sources):
         with _naming(source, i):

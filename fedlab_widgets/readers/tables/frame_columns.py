@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NotRequired
 
 import numpy as np
@@ -10,6 +9,7 @@ from typing_extensions import TypedDict  # pydantic checks those of `typing` fro
 
 from ...core.advice import advice
 from ...core.errors import BadInput
+from ...core.text import words_in
 from .table_schema import GAP, numbers
 
 if TYPE_CHECKING:
@@ -24,11 +24,6 @@ REFUSED = {"timedelta64", "timedelta", "time", "complex", "bytes"}
 
 
 NUMBERED = {"id", "uuid", "nr", "nbr", "number", "index", "key", "unnamed"}   # words in names of such columns
-
-
-def words_in(name) -> set[str]:
-    """The words of a column's name: "patient_ID", "patientId" and "Patient id" hold "patient" and "id"."""
-    return {word.lower() for word in re.findall(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+", str(name))}
 
 
 def counts_rows(column: pd.Series) -> bool:

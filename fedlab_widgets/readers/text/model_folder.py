@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Any, Literal
 
 from ...core.errors import BadInput
-from ...core.user_code.file_digest import digest_of
 
 Needs = Literal["config", "tokenizer", "image processor", "weights"]
 IMAGE_PROCESSOR = ("preprocessor_config.json", "processor_config.json")
@@ -47,6 +46,8 @@ def require_libraries(field: str, path: str) -> None:
 
 def fingerprint(field: str, path: str, what: Needs) -> dict[str, str]:
     """The SHA-256 of a model's weights or tokenizer under the name `field`; nothing if they are not on this machine."""
+    from ...core.user_code.file_digest import digest_of  # the copy of this file in an export lacks it
+
     if (folder := on_disk(path, what)) is None:
         return {}
     # Earlier versions stored the first digest only, so it keeps to the files that they knew.

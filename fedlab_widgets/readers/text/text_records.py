@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 
 from ...core.errors import BadInput
 from ...core.identifiers import spell
+from ...core.text import words_in
 from .. import splits
-from ..tables.frame_columns import words_in
 from ..tables.table_limits import require_memory
 from .text_formats import KNOWN, SUFFIXES, Format, folded, text_files, values_in
 

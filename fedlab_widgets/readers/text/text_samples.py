@@ -3,23 +3,18 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from itertools import groupby
 from typing import Any, NamedTuple
 
 import numpy as np
-import torch
 
-from ...core.data.client_data import Data
 from ...core.errors import BadInput
-from ..held_out_clients import TEST_CLIENT
-from ..samples.own_hashes import HASHES
 from ..tables.table_limits import require_memory
 from .chat import conversation_tokens, fitted, is_target
 from .text_corpus import Corpus, Tokens
 from .text_tokens import PIECE, WORKING_BYTES, encoded, head
-from .token_source import TokenSource
-from .tokenizer import pad_id, tokenizer_of
+from .tokenizer import tokenizer_of
 
 TOKEN_BYTES, SAMPLE_BYTES = 10, 400   # while samples are collected and joined
 FORMS = {str: "a string", tuple: "a pair", list: "a conversation", Tokens: "a list of token IDs"}
@@ -180,18 +175,3 @@ def _truncation(long: int, texts: int, context: int) -> list[str]:
     if not long:
         return []
     return [f"{long:,} of {texts:,} texts were truncated to context = {context} tokens; increase it to keep their ends"]
-
-
-def data_of(rows: Mapping[str, np.ndarray], tokenizer: str, notes: tuple[str, ...] = (), **fields: Any) -> Data:
-    """The data of `Tokenised.rows`. `fields` are further fields of `Data`."""
-    lengths, labels = rows["lengths"], rows.get("labels")
-    source = TokenSource(rows["tokens"], lengths.cumsum() - lengths, lengths, tokenizer, rows.get("responses"), labels,
-                         0 if labels is None else pad_id(tokenizer_of("task.tokenizer", tokenizer)), notes,
-                         segments=rows.get("segments"))
-    if "client" in rows:
-        fields["test_client"] = torch.from_numpy(rows.get(TEST_CLIENT, rows["client"][rows["test"]]))
-    if "validation" in rows:
-        fields["is_validation"] = torch.from_numpy(rows["validation"][~rows["test"]])
-    for name in rows.keys() & ({"ids", HASHES} if "validation" in rows else {"ids", HASHES, "times"}):
-        fields[name] = torch.from_numpy(rows[name][~rows["test"]])
-    return source.data(rows["test"], rows.get("group", np.zeros(len(lengths), np.int64)), rows.get("client"), **fields)

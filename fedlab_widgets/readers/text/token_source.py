@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -13,6 +14,9 @@ from ...core.data.client_data import Data
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.data.model_io import Inputs
 from ...core.data.targets import IGNORE
+from ..held_out_clients import TEST_CLIENT
+from ..samples.own_hashes import HASHES
+from .tokenizer import pad_id, tokenizer_of
 
 # The logits of one token take 200 kB for a vocabulary of 50,000, and its activations ten times that in training.
 CPU_TOKENS, GPU_TOKENS = 256, 2048
@@ -97,3 +101,18 @@ class TokenSource:
 def token_source(data: Data) -> TokenSource | None:
     """The token sequences of a text task; None for any other task."""
     return data.x.source if isinstance(data.x, LazyInputs) and isinstance(data.x.source, TokenSource) else None
+
+
+def data_of(rows: Mapping[str, np.ndarray], tokenizer: str, notes: tuple[str, ...] = (), **fields: Any) -> Data:
+    """The data of `Tokenised.rows`. `fields` are further fields of `Data`."""
+    lengths, labels = rows["lengths"], rows.get("labels")
+    source = TokenSource(rows["tokens"], lengths.cumsum() - lengths, lengths, tokenizer, rows.get("responses"), labels,
+                         0 if labels is None else pad_id(tokenizer_of("task.tokenizer", tokenizer)), notes,
+                         segments=rows.get("segments"))
+    if "client" in rows:
+        fields["test_client"] = torch.from_numpy(rows.get(TEST_CLIENT, rows["client"][rows["test"]]))
+    if "validation" in rows:
+        fields["is_validation"] = torch.from_numpy(rows["validation"][~rows["test"]])
+    for name in rows.keys() & ({"ids", HASHES} if "validation" in rows else {"ids", HASHES, "times"}):
+        fields[name] = torch.from_numpy(rows[name][~rows["test"]])
+    return source.data(rows["test"], rows.get("group", np.zeros(len(lengths), np.int64)), rows.get("client"), **fields)

@@ -18,20 +18,20 @@ from ...core.world import World
 from ...engine.metrics.scoring import recorded_metrics
 from ...readers.user_arrays import without_tensors
 from .final_model import FinalModel
-from .predict import input_batches, sample_offsets
+from .predict import input_batches, new_samples, sample_offsets
 
 
 @torch.no_grad()
 def evaluate(model: FinalModel, world: World, x: Any, y: Any, group: Any) -> dict[str, float]:
     """See `Run.evaluate`. The world has the task, with its loss and metrics."""
     task, data = world.task, world.data
-    targets = _targets(without_tensors(y), data)
-    batches, group = input_batches(model, x, group)
-    offsets = sample_offsets(model, group, len(targets))
+    targets = _targets(without_tensors(y), data, model.classes)
+    given = new_samples(model, x)
+    offsets = sample_offsets(model, given, group, len(targets))
     scores = Scores(recorded_metrics(world), data)
     samples = 0
     with seeded(0):
-        for inputs, twice in batches:
+        for inputs, twice in input_batches(model, given):
             outputs = call(model.net, inputs)
             prediction = task.prediction(outputs, data)
             size = 1 if twice else len(prediction)
@@ -46,12 +46,12 @@ def evaluate(model: FinalModel, world: World, x: Any, y: Any, group: Any) -> dic
     return scores.values() | {"loss": scores.loss / scores.samples}
 
 
-def _targets(y: Any, data: Data) -> Tensor:
+def _targets(y: Any, data: Data, classes: list[Any]) -> Tensor:
     """The targets as the run's own are stored: class indices, or scaled values."""
     if y is None or isinstance(y, str) or not np.size(y):
         raise BadInput(f"y = {y!r:.40} must hold the target of each sample, as in frame['outcome']")
     if data.kind == "classification":
-        return _class_indices(np.asarray(y).reshape(-1).tolist(), data.labels)
+        return _class_indices(np.asarray(y).reshape(-1).tolist(), data.labels, classes)
     if data.kind != "regression":
         raise BadInput(
             f"evaluate scores classification and regression, but the task's kind is {data.kind!r}; use run.predict(x) "
@@ -69,12 +69,13 @@ def _targets(y: Any, data: Data) -> Tensor:
     return values.to(data.y.dtype)
 
 
-def _class_indices(y: list[Any], labels: tuple[str, ...]) -> Tensor:
-    """Classes are given by their labels or, where no label could be mistaken for an index, by their indices."""
+def _class_indices(y: list[Any], labels: tuple[str, ...], classes: list[Any]) -> Tensor:
+    """Classes are given by the target's values or their labels or, where no label is a number, by their indices."""
     find = matcher(labels)
     indices = {} if any(label.isdecimal() for label in labels) else {index: index for index in range(len(labels))}
+    indices |= {value: index for index, value in enumerate(classes)}
     for value in dict.fromkeys(y):
-        if (label := find(value)) is not None:
+        if value not in classes and (label := find(value)) is not None:
             indices[value] = labels.index(label)
         elif value not in indices:
             raise BadInput(f"y contains {value!r:.40}, which is not one of the task's labels: {', '.join(labels):.200}")

@@ -18,13 +18,13 @@ from ...core.spec.guarantee import LOCAL_THRESHOLDS, PERSONALISED_MODELS
 from ...core.user_code.user_objects import runs_user_code
 from ...engine.build_world import cpu_world, rows_of
 from ...experiments.experiment import Experiment
-from ...parts.net.special_modules import Proxy
+from ...parts.net.special_modules import Proxy, TextReader
 from ...parts.task.base import Task
 from ...parts.task.recommendation import Recommendation
 from ...parts.task.supervised import Supervised
 from ..store.run_folder import SNAPSHOT, RunFolder
 from ..store.stored_run import StoredRun
-from .backbone import WholeModel
+from .backbone import WholeModel, transformed_shape
 
 if TYPE_CHECKING:
     from ...parts.net.pretrained import Pretrained
@@ -49,7 +49,25 @@ class FinalModel:
     round: int
     custom: bool = False               # whether the model is the user's, and so may return probabilities
     is_personalised: bool = False
-    backbone: Pretrained | None = None   # if `net` is only its head, and `row_shape` that of its features
+    backbone: Pretrained | None = None   # a named one, if `net` is only its head, and `row_shape` that of its features
+    transform: Any = None                # that of the user's own backbone, which is part of `net`
+
+    @property
+    def input(self) -> dict[str, Any]:
+        """The description that `model_inputs` follows."""
+        if self.schema:
+            return {"input": "table", "schema": self.schema}
+        about = self.task._input_description([] if isinstance(self.net, TextReader) else self.row_shape)
+        if (self.backbone or self.transform) and (images := self.task._original_images):
+            about = {"input": "images", "images": images}
+        if self.backbone:
+            about["backbone"] = {"pooling": [*self.backbone.pooling], "norm": self.backbone.norm_for(self.kind)}
+        return about | ({"needs_transform": True} if self.transform else {})
+
+    @property
+    def classes(self) -> list[Any]:
+        """The value of the user's target for each of the `labels`."""
+        return self.task._class_values(self.labels)
 
     @property
     def fitted_locally(self) -> list[str]:
@@ -86,12 +104,15 @@ def final_model(run: StoredRun, client: int | str | None, best: bool, thresholds
     task = e.task
     if isinstance(task, Supervised) and (scale := start.settings.get("targets")):   # private training has its own
         task = task.model_copy(update={"target_mean": tuple(scale[0]), "target_std": tuple(scale[1])})
-    backbone = e.net.cached_backbone
-    shape = [start.settings["features"]] if backbone and backbone.reads_originals else row_shape(e)
-    if backbone and not backbone.reads_originals:
+    backbone, transform = e.net.cached_backbone, None
+    if backbone and backbone.module:
+        transform = backbone.module.value.transform
+        shape = transformed_shape(backbone, task) if transform else row_shape(e)
         net, backbone = WholeModel(backbone, net, start.kind), None
+    else:
+        shape = [start.settings["features"]] if backbone else row_shape(e)
     return FinalModel(net, task, start.kind, start.labels, start.groups, shape, _selector(e), folder.schema(),
-                      offsets, description, round, runs_user_code(e.net), client is not None, backbone)
+                      offsets, description, round, runs_user_code(e.net), client is not None, backbone, transform)
 
 
 def warn_if_behind(run: StoredRun, checkpoint: str, round: int) -> None:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator
 from functools import partial
 from itertools import chain
+from numbers import Number
 from typing import Any, cast
 
 import numpy as np
@@ -14,29 +14,24 @@ from torch import Tensor, nn
 from torch.utils._pytree import tree_leaves
 
 from ...core.data.activation import Activation, activation_of, positives, without_logarithm
-from ...core.data.model_io import Inputs, call, map_tensors, tensors_in
+from ...core.data.class_values import target_values
+from ...core.data.model_io import Inputs, call, map_tensors
 from ...core.data.scores import unscaled
-from ...core.data.targets import IGNORE, class_scores, evaluation_batch
+from ...core.data.targets import IGNORE, class_scores
 from ...core.data.thresholds import with_thresholds
 from ...core.errors import BadInput
 from ...core.random.rng import seeded
-from ...parts.net.special_modules import TextReader
 from ...parts.task.base import Task
 from ...parts.task.datasets import Datasets
-from ...parts.task.language import is_tokenised
-from ...readers.text.byte_texts import as_rows
-from ...readers.text.text_corpus import Columns, corpus_of
-from ...readers.text.text_records import Reading, records_of
-from ...readers.text.text_samples import check_texts, is_empty, joined, truncated
-from ...readers.text.token_source import CPU_TOKENS, TokenSource
-from ...readers.text.tokenizer import pad_id, tokenizer_of
+from ...readers.text.token_source import CPU_TOKENS
+from ...readers.text.tokenizer import tokenizer_of
 from ...readers.torch_data.batch_format import BatchFormat
 from ...readers.torch_data.dataset_reader import Reader, is_dataset, is_hugging_face
 from ...readers.torch_data.dataset_source import DatasetSource
-from ...readers.user_arrays import as_array, without_tensors
-from .backbone import new_features
+from ...readers.torch_data.new_originals import originals_in
+from ...readers.user_arrays import as_array
 from .final_model import FinalModel
-from .new_rows import group_indices, prepared, with_pixels
+from .model_inputs import NewSamples, Tools, check_groups, group_indices, model_inputs
 
 
 class Predictor(nn.Module):
@@ -97,9 +92,14 @@ def predict(model: FinalModel, x: Any, group: Any) -> np.ndarray:
     """See `Run.predict`."""
     if model.kind == "language":
         return _next_tokens(model, x)
-    batches, group = input_batches(model, x, group)
-    outputs, _ = _predicted(model, batches)
-    if (offsets := sample_offsets(model, group, len(outputs))) is not None:
+    found = decisions(model, new_samples(model, x), group)
+    return target_values(model.classes, found) if model.kind == "classification" else found
+
+
+def decisions(model: FinalModel, samples: NewSamples, group: Any) -> np.ndarray:
+    """The predictions, with classes as indices."""
+    outputs, _ = _predicted(model, samples)
+    if (offsets := sample_offsets(model, samples, group, len(outputs))) is not None:
         outputs = with_thresholds(outputs, offsets)
     return (outputs.argmax(1) if model.kind == "classification" else outputs).cpu().numpy()
 
@@ -108,62 +108,55 @@ def predict_proba(model: FinalModel, x: Any) -> np.ndarray:
     """See `Run.predict_proba`."""
     if model.kind != "classification":
         raise BadInput(f"predict_proba needs a classifier, but the task's kind is {model.kind!r}; use run.predict(x)")
-    scores, predictor = _predicted(model, input_batches(model, x, None)[0])
+    scores, predictor = _predicted(model, new_samples(model, x))
     scores = scores.cpu().double()
     return (scores if predictor.returns_probabilities else scores.softmax(1)).numpy()
 
 
-def input_batches(model: FinalModel, x: Any, group: Any) -> tuple[Iterator[tuple[Any, bool]], Any]:
-    """The model's inputs for new samples, and the groups that were given or that x contains.
-
-    Each batch says whether it holds one sample twice, because a bare `squeeze()` would drop the axis of a single one.
-    """
-    net, task, shape = model.net, model.task, model.row_shape
-    group = without_tensors(group)
-    if not model.backbone:
-        x = without_tensors(x)
-    elif isinstance(x, Tensor):   # a backbone tells images by their type
-        x = x.detach().cpu()
-    if isinstance(net, TextReader) or task.has_byte_texts and not model.backbone:
-        shape = [] if isinstance(net, TextReader) else shape   # a language model reads texts of any length
-        x = _encoded(x, shape)
+def new_samples(model: FinalModel, x: Any) -> NewSamples:
+    """`model_inputs`, with what only a run has: the user's functions, and the readers of Datasets."""
+    about, task = model.input, model.task
+    if about["input"] in ("arrays", "dataset", "images") and "shape" in about and _is_dataset(x):
+        return NewSamples(_from_dataset(x, task))
+    backbone = model.backbone and partial(model.backbone.loaded, about["input"] == "images")
+    tools = Tools(dict(task).get("tokenizer", ""), backbone, model.transform,
+                  lambda given: originals_in(given) if _is_dataset(given) else None)
     try:
-        if model.backbone:
-            x = new_features(model.backbone, task, model.kind, x, partial(_from_texts, x, task))
-        elif not is_tokenised(task):
-            x = with_pixels(x, task.image_file_schema)
-            x, group = prepared(x, model.schema, group, None if model.offsets is None else model.groups)
+        return model_inputs(x, about, tools)
     except ValueError as error:
         raise BadInput(str(error)) from None
-    samples = is_dataset(x) and not hasattr(x, "toarray")
-    if samples and isinstance(x, list):   # tuples of numbers are rows of features
-        samples = bool(x) and (isinstance(x[0], Mapping) or not all(map(np.isscalar, x[0])))
-
-    def batches() -> Iterator[tuple[Any, bool]]:
-        for batch in (_from_texts(x, task) if is_tokenised(task) and not model.backbone else
-                      _from_dataset(x, task) if samples else _from_arrays(x, shape, task)):
-            twice = len(batch) == 1 and _is_indexable(batch)
-            yield as_model_input(net, batch[[0, 0]] if twice else batch), twice
-
-    return batches(), group
 
 
-def sample_offsets(model: FinalModel, group: Any, samples: int) -> Tensor | None:
+def _is_dataset(x: Any) -> bool:
+    if isinstance(x, list) and is_dataset(x):   # tuples of numbers are rows of features
+        return bool(x) and not (isinstance(x[0], tuple) and all(isinstance(value, Number) for value in x[0]))
+    return is_dataset(x) and not hasattr(x, "toarray")
+
+
+def input_batches(model: FinalModel, samples: NewSamples) -> Iterator[tuple[Any, bool]]:
+    """Each batch, and whether it holds one sample twice, because a bare `squeeze()` would drop a single one's axis."""
+    for batch in map(_as_inputs, samples.batches):
+        twice = len(batch) == 1 and _is_indexable(batch)
+        yield as_model_input(model.net, batch[[0, 0]] if twice else batch), twice
+
+
+def sample_offsets(model: FinalModel, samples: NewSamples, group: Any, count: int) -> Tensor | None:
     """The decision thresholds of each sample's group; None if the model has none."""
     if model.offsets is None and group is None:
         return None
     try:
-        indices = torch.from_numpy(group_indices(group, model.groups, samples))
+        indices = torch.from_numpy(group_indices(group, samples.rows, model.input, model.groups))
     except ValueError as error:
         raise BadInput(f"{error}{' (thresholds=False predicts without thresholds)' * (group is None)}") from None
+    check_groups(len(indices), count)
     return None if model.offsets is None else model.offsets[indices]
 
 
-def _predicted(model: FinalModel, batches: Iterator[tuple[Any, bool]]) -> tuple[Tensor, Predictor]:
+def _predicted(model: FinalModel, samples: NewSamples) -> tuple[Tensor, Predictor]:
     """The outputs for all samples, without thresholds, and the predictor that gave them."""
     predictor, found = None, []
     with torch.no_grad(), seeded(0):
-        for inputs, twice in batches:
+        for inputs, twice in input_batches(model, samples):
             predictor = predictor or Predictor(model, inputs)
             outputs = predictor(inputs)
             found.append(outputs[:1] if twice else outputs)
@@ -187,41 +180,10 @@ def _next_tokens(model: FinalModel, x: Any) -> np.ndarray:
     return torch.cat([model.select(call(model.net, batch)).argmax(-1) for batch in batches]).numpy()
 
 
-def _from_texts(x: Any, task: Any) -> Iterator[Any]:
-    """Batches of texts in any form that `from_texts` takes, in order. A string is one text, unless it is a path."""
-    records = records_of([x] if isinstance(x, str) and not os.path.exists(x) else x, "x", Reading(splits=False))
-    named, pairs = task.input_columns
-    texts = corpus_of(records, Columns(named if all(map(records.find, named)) else None), "x", True, pairs).texts
-    for i in (i for i, text in enumerate(texts) if is_empty(text) or isinstance(text, list)):
-        raise BadInput(f"x[{i}] = {texts[i]!r:.40} is empty or not a string; pass a text for every sample")
-    tokenizer = tokenizer_of("task.tokenizer", task.tokenizer)
-    check_texts(tokenizer, texts, list(range(len(texts))), True, task.context)
-    rows = joined(list(truncated(tokenizer, texts, task.context, [])), "segments")
-    lengths = rows["lengths"]
-    if len(lengths) < len(texts):
-        raise BadInput("x contains a text without tokens; pass a text for every sample")
-    source = TokenSource(rows["tokens"], lengths.cumsum() - lengths, lengths, task.tokenizer,
-                         labels=np.zeros(len(texts), np.int64), pad=pad_id(tokenizer), segments=rows.get("segments"))
-    return (source.read(np.arange(start, min(start + 16, len(texts))))[0] for start in range(0, len(texts), 16))
-
-
 def _is_indexable(batch: Any) -> bool:
     """Whether the inputs consist of tensors alone, each with one sample."""
     leaves = tree_leaves(batch.value if isinstance(batch, Inputs) else batch)
     return all(isinstance(leaf, Tensor) and leaf.shape[:1] == (1,) for leaf in leaves)
-
-
-def _encoded(x: Any, shape: list[int]) -> Any:
-    """Texts as `from_texts` encodes them, padded to `shape` if there is one. Anything else is returned as it is."""
-    texts = [x] if isinstance(x, str) else x
-    if not isinstance(texts, Collection) or hasattr(x, "columns") or isinstance(x, Mapping):
-        return x
-    if not len(texts) or not all(isinstance(text, str) for text in texts):
-        return x
-    rows = as_rows([" ".join(text.split()) for text in texts])
-    if shape and rows.shape[1] > shape[0]:
-        raise BadInput(f"x has a text of {rows.shape[1]:,} bytes, and this model reads at most {shape[0]}; shorten it")
-    return nn.functional.pad(rows, (0, shape[0] - rows.shape[1])) if shape else rows
 
 
 def as_model_input(net: nn.Module, x: Any) -> Any:
@@ -236,28 +198,6 @@ def as_model_input(net: nn.Module, x: Any) -> Any:
         except (RuntimeError, IndexError, TypeError):
             return x.to(like.device, torch.int64)
     return x.to(like)
-
-
-def _from_arrays(x: Any, shape: list[int], task: Task) -> Iterator[Any]:
-    form = f"[samples, {', '.join(map(str, shape)) or '...'}]"
-    advice = f"pass an array {form}"
-    if task.table_schema():
-        advice = "pass a data frame, such as frame.iloc[[0]] for one row; an array would not be preprocessed"
-    try:
-        if isinstance(x, Mapping):
-            x = {key: torch.tensor(as_array(values)) for key, values in x.items()}
-            x = Inputs(x) if len(x) != 1 else x.popitem()[1]
-        elif isinstance(x, tuple) and not shape:
-            x = Inputs(tuple(torch.tensor(as_array(values)) for values in x))
-        else:
-            x = torch.from_numpy(as_array(x).astype(np.float64))
-    except (TypeError, ValueError) as error:
-        raise BadInput(f"x contains non-numeric values ({error}); {advice}") from None
-    if isinstance(x, Tensor) and (not x.dim() or shape and list(x.shape[1:]) != shape):
-        raise BadInput(f"x has shape {list(x.shape)}, but the model expects {form}; pass samples in the form of the "
-                       "task's features")
-    size = evaluation_batch(sum(t.shape[1:].numel() for t in tensors_in(x)), 0, heavy=isinstance(task, Datasets))
-    return (x[start:start + size] for start in range(0, max(len(x), 1), size))
 
 
 def _from_dataset(data: Any, task: Task) -> Iterator[Any]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import io
 import json
 import os
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -23,16 +22,16 @@ from ...parts.net.language_model import language_model
 from ...parts.net.special_modules import TextReader
 from ...parts.task.datasets import Datasets
 from ...parts.task.language import is_tokenised
-from ...readers.tables import portable_reader
+from ...readers.text.tokenizer import tokenizer_of
 from ..report.primary_metric import PrimaryMetric
 from ..report.run_metrics import guarantee
 from ..report.shortfalls import partial_mitigations
 from ..store.folder_lock import whole_folder
 from ..store.stored_run import StoredRun
-from . import new_rows
-from .backbone import WholeModel, transformed_shape, write_backbone, write_image_reader
+from . import portable_reader
+from .backbone import write_backbone
 from .final_model import EMULATOR, FinalModel
-from .predict import Predictor, as_model_input
+from .predict import Predictor, as_model_input, new_samples
 from .save_language_model import write_pretrained, write_tokenizer
 from .undeclared import refuse_undeclared
 
@@ -55,11 +54,14 @@ def save_model(model: FinalModel, folder: Path, run: StoredRun) -> Path:
 def write_model(model: FinalModel, folder: Path, facts: dict[str, Any]) -> Path:
     """Write the new folder of an export, with further `facts` in its `model.json`."""
     about = {"model": model.description, "round": model.round, "kind": model.kind, "labels": model.labels} | facts
+    if model.kind == "classification":
+        about["classes"] = model.classes
 
     def fill(draft: Path) -> None:
         if (found := _write_language_model(model, draft)) is None:
             found = model.net.export(draft) if isinstance(model.net, TextReader) else _write_graph(model, draft)
-            write_new(draft / "new_rows.py", [Path(new_rows.__file__).read_bytes()])
+        if "format" not in found or model.input["input"] == "tokenised texts":
+            found |= _write_reader(model, draft)
         write_new(draft / "model.json", [json.dumps(about | found, ensure_ascii=False, indent=1).encode()])
 
     try:
@@ -73,40 +75,43 @@ def write_model(model: FinalModel, folder: Path, facts: dict[str, Any]) -> Path:
 
 def _write_language_model(model: FinalModel, folder: Path) -> dict[str, Any] | None:
     """Write a text task's tokenizer, and its model unless that needs a graph: then the result is None."""
-    if not is_tokenised(model.task) or (inner := language_model(model.net)) is None:
+    if not is_tokenised(model.task):
+        return None
+    if (inner := language_model(model.net)) is None:
+        tokenizer_of("task.tokenizer", dict(model.task)["tokenizer"]).save_pretrained(folder)
         return None
     write_tokenizer(inner, folder)
     if model.offsets is not None or model.description == EMULATOR:
         return None
     found = write_pretrained(model.net, inner, folder)
-    return found and found | {"pad_token_id": inner.model.config.pad_token_id} if inner.kind == "classifier" else found
+    if found is None or inner.kind != "classifier":
+        return found
+    scale = {name: value for name, value in model.task if name in ("target_mean", "target_std") and value}
+    return found | scale | {name: getattr(inner.model.config, name) for name in ("pad_token_id", "num_labels")}
+
+
+def _write_reader(model: FinalModel, folder: Path) -> dict[str, Any]:
+    """Write the script and all that turns new samples into inputs, and return the description of these."""
+    for path, source in portable_reader.files().items():
+        (folder / path).parent.mkdir(parents=True, exist_ok=True)
+        write_new(folder / path, [source])
+    write_new(folder / "new_rows.py", [Path(__file__).with_name("new_rows.py").read_bytes()])
+    if model.backbone:
+        write_backbone(model.backbone, model.input["input"] == "images", folder)
+    return model.input
 
 
 def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:
-    """Write `model.pt2`, and return what `new_rows.py` must know about its inputs."""
-    if model.backbone and model.backbone.module:   # the graph holds the user's backbone, but cannot hold its transform
-        shape = transformed_shape(model.backbone, model.task)
-        whole = replace(model, net=WholeModel(model.backbone, model.net, model.kind), row_shape=shape, backbone=None)
-        write_image_reader(folder)
-        return _write_graph(whole, folder) | {"needs_transform": True, "images": model.task._original_images}
+    """Write `model.pt2`, and return what `new_rows.py` must know to call it."""
     net = model.net
     if (inner := language_model(net)) and inner.quantisation:
         raise BadInput("a model with net.of.quantisation can be exported only as a peft adapter, which this one is "
                        "not; use run.model(), or train fl.LoRA on a text task")
     x = _example(model) if is_tokenised(model.task) and not model.backbone else as_model_input(net, _example(model))
     predictor, x = Predictor(model, x), x.value if isinstance(x, Inputs) else x
-    about = {"dtype": map_tensors(lambda t: str(t.dtype).removeprefix("torch."), x), "schema": model.schema}
-    if images := model.task._original_images if model.backbone else model.task.image_file_schema:
-        write_image_reader(folder)
-        about["images"] = images
-    if model.backbone:
-        about["backbone"] = write_backbone(model.backbone, model.task, model.kind, folder)
+    about = {"dtype": map_tensors(lambda t: str(t.dtype).removeprefix("torch."), x)}
     if predictor.returns_probabilities:
         about["returns_probabilities"] = True
-    if model.schema or model.offsets is not None:
-        (folder / portable_reader.PACKAGE).mkdir()
-        for name, source in portable_reader.files().items():
-            write_new(folder / name, [source])
     if model.offsets is not None:   # part of the graph, so that it cannot be run without them by mistake
         group = torch.zeros(len(Inputs(x)), dtype=torch.int64)
         return about | {"groups": model.groups, "batch": save_graph(predictor, (x, group), folder, not model.row_shape)}
@@ -119,8 +124,10 @@ def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:
 def _example(model: FinalModel) -> Any:
     """A batch to trace the model with."""
     if is_tokenised(model.task) and not model.backbone:   # not a client's text
-        ids = torch.arange(8).view(2, 4)
-        return ids if model.kind == "language" else Inputs({"input_ids": ids, "attention_mask": (ids < 7).long()})
+        if model.kind == "language":
+            return torch.arange(8).view(2, 4)
+        texts = [("a b c", "d"), ("a", "b")] if model.input["pairs"] else ["a b c d", "a"]
+        return Inputs(next(new_samples(model, {"text": texts}).batches))
     if model.row_shape or not isinstance(model.task, Datasets):
         return torch.zeros(2, *model.row_shape)
     source = model.task.value.source

@@ -44,15 +44,16 @@ class NewSample(w.VBox):
         run, typed = self._run, self.sample.value.strip()
         if run is None or not typed:
             raise BadInput(f"Fill in “{self.sample.description}” first.")
+        names = dict(zip(run.experiment.task._class_values(self._labels), self._labels, strict=True))
         if not self._reads_images:
-            self.status.say(f"Prediction: {self._labels[run.predict([typed])[0]]}")
+            self.status.say(f"Prediction: {names[run.predict({'text': [typed]})[0]]}")
             return
         try:
             files = sources_in(typed.strip("\"'")) or []
         except ValueError as error:
             raise BadInput(str(error)) from None
         shown = files[:MOST_IMAGES]
-        lines = [f"{file.name}: {self._labels[i]}" for file, i in zip(shown, run.predict(shown), strict=True)]
+        lines = [f"{file.name}: {names[value]}" for file, value in zip(shown, run.predict(shown), strict=True)]
         if files != shown:
             lines.append(f"For all {len(files):,} images, use lab.run.predict.")
         self.status.say(*lines)
