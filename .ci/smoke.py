@@ -65,7 +65,7 @@ def backbone() -> None:
     task = reviews(600)
     run = fl.run(fl.Experiment(task=task, net=fl.Pretrained(ENCODER), partition=fl.IID(clients=2)), progress=False)
     assert run.history.accuracy.iloc[-1] > 0.7, run.history
-    assert run.predict(["I love this camera.", "It broke after a week."]).tolist() == [1, 0]
+    assert run.predict(["I love this camera.", "It broke after a week."]).tolist() == ["positive", "negative"]
 
 
 def lora() -> None:

@@ -67,7 +67,7 @@ def export() -> None:
                  progress=False)
     script = run.save_model(FOLDER / "model") / "new_rows.py"
     printed = subprocess.run([sys.executable, script, table], stdout=subprocess.PIPE, check=True).stdout
-    assert pd.read_csv(io.BytesIO(printed)).prediction.tolist() == [("ja", "nö")[i] for i in run.predict(table)]
+    assert pd.read_csv(io.BytesIO(printed)).prediction.tolist() == run.predict(table).tolist()
 
 
 def held_checkpoint() -> None:

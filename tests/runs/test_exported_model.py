@@ -17,6 +17,7 @@ from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.parts.net.torch_module import TorchModule
 from fedlab_widgets.readers.text.byte_texts import as_texts
 from fedlab_widgets.runs.export import save_model
+from tests.prepared_features import predicted_indices
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
@@ -44,7 +45,7 @@ def check_accuracy(run, tmp_path, column="accuracy", **how):
     data, shards, table = world.data, world.shards, run.clients
 
     def predict(x, group, client):
-        return run.predict(x, client, np.array(data.groups)[group.numpy()], **how)
+        return predicted_indices(run, x, client, np.array(data.groups)[group.numpy()], **how)
 
     def accuracy(client):
         return np.mean(predict(data.test_x, data.test_group, client) == data.test_y.numpy())
@@ -61,11 +62,11 @@ def check_accuracy(run, tmp_path, column="accuracy", **how):
         assert correct.mean() == pytest.approx(table.accuracy[client], abs=1e-6)
     client = client if personal else None
     folder = run.save_model(tmp_path / f"model of {column}", client, **how)
-    x, expected = data.test_x, np.array(data.labels)[predict(data.test_x, data.test_group, client)]
-    if isinstance(e.net, fl.TextPrompt):
-        x = as_texts(x)
-        assert (np.array(data.labels)[run.predict(x)] == expected).all()
-    assert (exported(folder)(x, group=np.array(data.groups)[data.test_group.numpy()]) == expected).all()
+    x, groups = data.test_x, np.array(data.groups)[data.test_group.numpy()]
+    expected = np.array(e.task._class_values(data.labels))[predict(x, data.test_group, client)]
+    x = as_texts(x) if isinstance(e.net, fl.TextPrompt) else x
+    assert (run.predict(x, client, groups, **how) == expected).all()
+    assert (exported(folder)(x, group=groups) == expected).all()
     if not isinstance(e.net, TorchModule):
         assert json.loads((folder / "model.json").read_text("utf-8")).get("batch") is None
     return folder
@@ -121,7 +122,7 @@ def test_combinations_that_no_recipe_has(name, base, tmp_path):
     folder = check_accuracy(run, tmp_path)
     if name == "thresholds on one logit":
         one = np.ones((1, 4))
-        assert exported(folder)(one, group=["m"]).tolist() == [base.task.labels[run.predict(one, group=["m"])[0]]]
+        assert exported(folder)(one, group=["m"]).tolist() == run.predict(one, group=["m"]).tolist()
 
 
 @pytest.mark.release

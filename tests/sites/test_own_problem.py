@@ -50,7 +50,7 @@ def assert_exports_predict_alike(sites, real, simulated, files):
         found = predict(rows, site.folder / "exports" / experiment_id(real.experiment))
         expected = simulated.predict(rows, client=name)
         if sites.task.labels:
-            assert found.tolist() == [sites.task.labels[label] for label in expected]
+            assert found.tolist() == expected.tolist()
         else:
             np.testing.assert_allclose(found, expected, rtol=1e-5)
 

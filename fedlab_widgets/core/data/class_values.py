@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -27,6 +27,23 @@ def written_values(labels: Sequence[str]) -> list[Any]:
         if are_exact and len({*numbers}) == len(labels) and np.isfinite(numbers).all():
             return numbers
     return [*labels]
+
+
+def has_text_labels(labels: Sequence[str], target: Any, tables: Any = None) -> bool:
+    """Whether the user's targets are strings that `written_values` would take for other values. Files have no types.
+
+    Args:
+        labels: The task's.
+        target: The targets, or the name of their column.
+        tables: What has that column: a frame or a dict of columns, or a list or dict of these.
+    """
+    if written_values(labels) == [*labels]:
+        return False
+    if not np.isscalar(target):
+        return any(isinstance(value, str) for value in np.asarray(target, dtype=object).flat)
+    several = tables.values() if isinstance(tables, Mapping) else tables if isinstance(tables, (list, tuple)) else ()
+    frames = (each for each in (tables, *several) if isinstance(each, Mapping) or hasattr(each, "columns"))
+    return any(has_text_labels(labels, [each[target]]) for each in frames if target in each)
 
 
 def target_values(values: Sequence[Any], indices: np.ndarray) -> np.ndarray:

@@ -8,6 +8,7 @@ from typing import Any
 
 import numpy as np
 
+from ...core.data.class_values import has_text_labels
 from ...core.errors import BadInput
 from ...core.identifiers import alike
 from ...core.spec.keywords import keyword_hints
@@ -136,7 +137,8 @@ def from_arrays(
         earlier_read_as(made.task, lambda: table_task(table, arguments).task.sha256)
     spellings = [note for column, names in made.names.items() for note in alike(column, names)]
     warn_user(name, [*made.notes, *spellings, *_scale_notes(x, integer_inputs)])
-    return made.task.model_copy(update={"integer_inputs": integer_inputs})
+    text_labels = has_text_labels(made.task.labels, complete.target)
+    return made.task.model_copy(update={"integer_inputs": integer_inputs, "text_labels": text_labels})
 
 
 def _scale_notes(x: np.ndarray, integer_inputs: bool) -> Iterator[str]:

@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from ...core.data.class_values import has_text_labels
 from ...core.spec.keywords import keyword_hints
 from ...readers import splits
 from ...readers.report import REPORTS, warn_user
@@ -169,6 +170,7 @@ def from_frame(
         keep_rows,
         undivided=partial(_table_of, frame, as_earlier=True),
     )
+    task = task.model_copy(update={"text_labels": has_text_labels(task.labels, outcome, frame)})
     return made_by(task, "fl.from_frame(frames, " if several else "fl.from_frame(frame, ", choices | joining, name)
 
 

@@ -11,6 +11,7 @@ import numpy as np
 import torch
 from pydantic import Field
 
+from ...core.data.class_values import has_text_labels
 from ...core.data.client_data import Data
 from ...core.errors import BadInput
 from ...core.spec.keywords import keyword_hints
@@ -152,6 +153,7 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
         fields["scaling_follows_model"] = scale_targets is None
     named = columns.text_columns
     fields |= {"labels": codes.get("labels") or corpus.target_names, "groups": codes.get("group", ("all",))}
+    fields["text_labels"] = has_text_labels(codes.get("labels", ()), columns.labels, texts)
     task = Texts(title=name, sha256=kept(rows, codes, name), shape=(len(rows["lengths"]),),
                  clients=names_for_spec(codes.get("client", ())), tokenizer=tokenizer, context=int(context),
                  text_column=named[0] if named else "", more_columns=tuple(named[1:]),

@@ -63,7 +63,8 @@ def _about(folder: Path, probabilities: bool) -> dict[str, Any]:
 def _read(x: Any, folder: Path, about: dict[str, Any], transform: Any = None) -> Any:
     def backbone() -> Any:
         saved = _module("readers.features.saved_backbone").SavedBackbone
-        return saved(folder / "backbone", about["input"] == "images", pooling=about["backbone"]["pooling"])
+        with _module("readers.text.tokenizer").quietly():
+            return saved(folder / "backbone", about["input"] == "images", pooling=about["backbone"]["pooling"])
 
     inputs = _module("runs.export.model_inputs")
     return inputs.model_inputs(x, about, inputs.Tools(str(folder), backbone, transform))

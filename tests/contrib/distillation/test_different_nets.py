@@ -7,6 +7,7 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run, table
 from fedlab_widgets.widgets.state.settings.settings import Settings
+from tests.prepared_features import predicted_indices
 
 pytestmark = pytest.mark.filterwarnings("ignore:the server sees")
 BOTH = pytest.mark.parametrize("local", [fl.AnswerDistillation(rows=20, batch=None),
@@ -30,7 +31,7 @@ def test_a_run_hands_out_and_counts_each_clients_own_net(mixed, tmp_path, refuse
     assert "model 0 has 12 and model 1 has 26" in done.methods_text()
     for i in range(4):   # the table that the disparity panel reads
         at = shards.held_out(torch.tensor([i]))[0]
-        cells = 4 * shards.group[at] + 2 * shards.y[at] + torch.tensor(done.predict(shards.x[at], client=i))
+        cells = 4 * shards.group[at] + 2 * shards.y[at] + torch.tensor(predicted_indices(done, shards.x[at], i))
         assert done.counts()[i].flatten().tolist() == cells.bincount(minlength=8).tolist()
     assert sum(done.views["nets"][-1][1].values) / 2 == pytest.approx(done.history.accuracy.iloc[-1], abs=1e-5)
     refused(done.model, "no global model")

@@ -54,8 +54,7 @@ def scores(name, folder):
     task = fl.from_frame([first, second], "target", join="id", test=test, validation=0, kind=kind)
     e = fl.Experiment(task=task, partition=fl.ByColumns(), net=fl.Joined(), local=fl.Vertical(), rounds=20)
     run, score = fl.run(e, out=folder, progress=False), r2_score if name in REGRESSION else accuracy_score
-    predicted = run.predict([first[test], second])
-    found = [score(y[test], predicted if name in REGRESSION else np.unique(y)[predicted])]
+    found = [score(y[test], run.predict([first[test], second]))]
 
     numbers = x.select_dtypes("number").columns
     encode = make_column_transformer((make_pipeline(SimpleImputer(add_indicator=True), StandardScaler()), numbers),

@@ -284,9 +284,9 @@ def test_any_model_predicts_images_as_it_was_trained(files, refused):
     e = experiment(net=fl.Logistic())
     run, data = fl.run(e, progress=False), e.task.load()
     tested = [files[i] for i in data.test_index]
-    expected = run.predict(data.test_x).tolist()
+    expected = [e.task.labels[i] for i in run.model()(data.test_x).argmax(1)]
     assert run.predict(tested).tolist() == run.predict([*map(Image.open, tested)]).tolist() == expected
-    assert run.predict("photos")[data.test_index].tolist() == expected and {*expected} == {0, 1}
+    assert run.predict("photos")[data.test_index].tolist() == expected and {*expected} == {"day", "night"}
     files[0].write_text("broken")
     refused(lambda: run.predict(files), files[0].name)
 

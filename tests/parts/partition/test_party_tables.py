@@ -195,7 +195,7 @@ def test_a_vertical_run_learns_from_both_parties_resumes_and_predicts_from_their
     for x in (files, files[::-1], {"shop": shop, "bank": bank.drop(columns="y")}, (bank, files[1])):
         with pytest.warns(UserWarning, match="60 of the 300"):
             assert np.array_equal(run.predict(x), expected)
-        assert new_rows.predict(x, saved).tolist() == [*map(str, expected)]
+        assert new_rows.predict(x, saved).tolist() == expected.tolist()
     with warnings.catch_warnings(action="error"):
         assert np.array_equal(run.predict([bank[100:101], shop]), expected[100:101])
     for x in ([bank], {"bank": bank, "store": shop}, [bank, shop.drop(columns="city")], bank):

@@ -96,7 +96,7 @@ def test_new_people_are_prepared_as_those_of_training(tmp_path):
     task = fl.from_frame(people[:500], outcome="ok")
     run = fl.run(fl.Experiment(task=task, partition=fl.IID(clients=3), rounds=15), out=tmp_path / "run", progress=False)
     new = people[500:].drop(columns="ok")
-    right = np.array(task.labels)[run.predict(new)] == people.ok[500:]
+    right = run.predict(new) == people.ok[500:]
     assert right.mean() > 0.9 and (run.predict(new.iloc[:1]) == run.predict(new)[:1]).all()   # whoever else is asked
     with pytest.raises(fl.BadInput, match="the frame lacks 'town'"):
         run.predict(new[["age"]])

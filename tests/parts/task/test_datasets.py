@@ -151,7 +151,7 @@ def test_hugging_face_text(tmp_path):
     assert run.predict(table.remove_columns("label")).tolist() == [0, 1] * 20
     if hasattr(torch.export.Dim, "AUTO"):
         batch = {"input_ids": [[2] * 9, [1] * 9], "attention_mask": [[1] * 9] * 2}
-        assert new_rows.predict(batch, run.save_model(tmp_path / "model")).tolist() == ["good", "bad"]
+        assert new_rows.predict(batch, run.save_model(tmp_path / "model")).tolist() == [1, 0]
 
 
 @pytest.mark.slow

@@ -17,7 +17,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.parts.task.arrays import rows_of
 from fedlab_widgets.parts.task.frame import schema_of
-from fedlab_widgets.readers.tables import portable_reader, stored_schema
+from fedlab_widgets.readers.tables import stored_schema
+from fedlab_widgets.runs.export import portable_reader
 
 DATES = ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%d/%m/%Y", "%m/%d/%Y", "%d %b %Y", "%B %d, %Y", "%d-%b-%y",
          "%m/%d/%Y %I:%M %p"]
@@ -91,13 +92,13 @@ def reader(tmp_path_factory):
     """The copy of the reader that a saved model holds."""
     folder = tmp_path_factory.mktemp("model")
     for name, content in portable_reader.files().items():
-        assert b"from .." not in content and b"fedlab_widgets" not in content
-        (folder / name).parent.mkdir(exist_ok=True)
+        assert b"fedlab_widgets" not in content
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_bytes(content)
     with pytest.MonkeyPatch.context() as patch:
         patch.syspath_prepend(folder)
-        yield importlib.import_module("table_reader.table_schema")
-    for name in [name for name in sys.modules if name.startswith("table_reader")]:
+        yield importlib.import_module("input_reader.readers.tables.table_schema")
+    for name in [name for name in sys.modules if name.startswith("input_reader")]:
         del sys.modules[name]
 
 
