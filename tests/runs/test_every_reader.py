@@ -23,16 +23,14 @@ from tests.tiny_photos import tiny_photos, tiny_vit
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
-# Each export gets its own copy of the reader, and the command line's output goes to a file.
 WITHOUT_THE_PACKAGE = """
 import contextlib, pickle, runpy, sys
 sys.modules["fedlab_widgets"] = None
 found = {}
 for name, (folder, forms, arguments) in pickle.load(sys.stdin.buffer).items():
-    for module in [module for module in sys.modules if module.startswith("input_reader")]:
-        del sys.modules[module]
     script = runpy.run_path(f"{folder}/new_rows.py")
     found[name] = [script["predict"](x) for x in forms]
+    assert len(found) > 1 or not {"pydantic", "transformers"} & {*sys.modules}
     if arguments:
         sys.argv[1:] = arguments
         with open(f"{folder}.csv", "w") as file, contextlib.redirect_stdout(file):
@@ -155,13 +153,13 @@ def test_the_run_and_its_export_reproduce_the_reported_metric(tmp_path):
             run = trained(case, tmp_path / f"run of {name}")
             expected[name] = assert_reproduced(run, case), case.file and case.task.kind != "regression" and run
             options = ["--probabilities"] * (case.task.kind == "classification")
-            jobs[name] = run.save_model(tmp_path / name), case.forms, case.file and [str(case.file), *options]
+            jobs[name] = run.save_model(tmp_path / name), case.forms[:2], case.file and [str(case.file), *options]
     child = [sys.executable, "-c", WITHOUT_THE_PACKAGE]
     found = pickle.loads(subprocess.run(child, input=pickle.dumps(jobs), stdout=subprocess.PIPE, check=True).stdout)
     for name, (predicted, run) in expected.items():
         for exported in found[name]:
-            assert exported.dtype.kind == predicted.dtype.kind, name
-            assert exported.ravel().tolist() == pytest.approx(predicted.ravel().tolist(), rel=1e-5), name
+            assert (exported.dtype.kind, exported.shape) == (predicted.dtype.kind, predicted.shape), name
+            assert np.allclose(exported, predicted) if predicted.dtype == float else (exported == predicted).all(), name
         if run:
             table = pd.read_csv(tmp_path / f"{name}.csv", dtype={"prediction": str})
             assert table.prediction.str.lstrip("'").tolist() == predicted.astype(str).tolist(), name

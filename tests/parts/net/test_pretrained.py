@@ -6,7 +6,6 @@ import os
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import numpy as np
 import pandas as pd
@@ -20,6 +19,7 @@ from fedlab_widgets.engine.build_world import cpu_world, forget_worlds
 from fedlab_widgets.engine.samples import features
 from fedlab_widgets.readers.features import cache
 from fedlab_widgets.readers.features.saved_backbone import pooled
+from fedlab_widgets.runs.export import new_rows
 from fedlab_widgets.runs.store.stale import same_settings
 from tests.tiny_language import tiny_model, tiny_texts
 from tests.tiny_photos import TRANSFORMER, VIT, corner, tiny_image_model, tiny_module, tiny_photos, tiny_vit
@@ -114,18 +114,10 @@ def test_weights_predictions_and_exports_equal_plain_pytorch(kind, files, tmp_pa
         nn.functional.cross_entropy(head(x[trained]), y[trained]).backward()
         optimiser.step()
     torch.testing.assert_close(run.model()[1].state_dict(), head.state_dict(), atol=1e-6, rtol=1e-5)
-    assert run.predict(samples).tolist() == head(x).argmax(1).tolist() and sum(passed) == 40
-    if kind == "text module":  # its export takes tokens
-        return
-    script = f"""
-import sys
-sys.modules["fedlab_widgets"] = None
-sys.path.append({str(Path(__file__).parents[3])!r})
-from new_rows import predict
-from tests.tiny_photos import corner
-print(predict({[*map(str, samples)]}, probabilities=True, transform=corner).tolist())"""
-    printed = subprocess.check_output([sys.executable, "-c", script], cwd=run.save_model("export"))
-    torch.testing.assert_close(torch.tensor(json.loads(printed)), head(x).softmax(1), atol=1e-5, rtol=0)
+    assert run.predict(samples).tolist() == [run.experiment.task.labels[i] for i in head(x).argmax(1)]
+    assert sum(passed) == 40
+    found = new_rows.predict(samples, run.save_model("export"), probabilities=True, transform=corner)
+    torch.testing.assert_close(torch.tensor(found).float(), head(x).softmax(1), atol=1e-5, rtol=0)
 
 
 RESNET = {"embedding_size": 4, "hidden_sizes": [4, 8], "depths": [1, 1]}

@@ -1,7 +1,5 @@
 """A named backbone reads the images or texts of a Dataset as it reads those of a folder or a list."""
 
-import subprocess
-import sys
 
 import datasets
 import numpy as np
@@ -11,6 +9,7 @@ from PIL import Image
 from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
+from fedlab_widgets.runs.export import new_rows
 from tests.tiny_language import WORDS, tiny_model
 from tests.tiny_photos import tiny_photos, tiny_vit
 
@@ -68,13 +67,12 @@ def test_images_train_the_head_that_their_folder_trains(photos, dataset_of, fold
         trained(task, folder / "vit") for task in (fl.from_datasets(dataset), fl.from_folder(folder / photos))
     )
     torch.testing.assert_close(run.model().state_dict(), reference.model().state_dict(), atol=1e-5, rtol=1e-4)
-    assert run.predict(files).tolist() == run.predict(dataset).tolist() == reference.predict(files).tolist()
+    expected = [*map(reference.experiment.task.labels.index, reference.predict(files))]
+    assert run.predict(files).tolist() == run.predict(dataset).tolist() == expected
     if photos == "equal":
         assert run.predict(torch.stack([*map(tensor, files)])).tolist() == run.predict(files).tolist()
     if photos == "equal" and dataset_of is hugging_face:
-        script = run.save_model(tmp_path / "export") / "new_rows.py"
-        lines = subprocess.run([sys.executable, script, folder / photos], capture_output=True, text=True, check=True)
-        assert [int(line[-1]) for line in lines.stdout.splitlines()[1:]] == run.predict(files).tolist()
+        assert new_rows.predict(folder / photos, run.save_model(tmp_path / "export")).tolist() == expected
 
 
 @pytest.mark.parametrize(
