@@ -92,7 +92,9 @@ def test_following_the_refusal_gives_an_export_without_rare_or_exact_values(argu
     columns = json.loads((folder / "model.json").read_text())["schema"]["columns"]
     assert [c["name"] for c in columns if c["sort"] == "date"] == ["seen"]
     assert {c["deviation"] for c in columns if "deviation" in c} <= {10, 100, 1000}
-    assert np.allclose(run.predict("visits.csv"), run.predict(VISITS))
+    assert run.predict("visits.csv").tolist() == pytest.approx(run.predict(VISITS).tolist())
+    with pytest.raises(fl.BadInput, match="no column names"):
+        run.predict(VISITS.values)
 
 
 def test_other_values_and_dates_become_features():

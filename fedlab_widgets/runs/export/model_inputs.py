@@ -133,6 +133,8 @@ def _frame_of_rows(x: Any, schema: table_schema.Schema) -> Any:
 
     if isinstance(x, list) and x and all(isinstance(row, Mapping) for row in x):
         return pd.DataFrame(x)
+    if "declared" in schema:
+        raise BadInput("x has no column names, and a schema does not fix their order; pass a data frame or a file")
     names = [column["name"] for column in schema["columns"]]
     rows = np.array(x, dtype=object) if isinstance(x, (list, tuple)) else as_array(x)  # mixed types stay as they are
     if rows.ndim != 2 or rows.shape[1] != len(names):

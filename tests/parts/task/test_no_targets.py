@@ -22,7 +22,6 @@ X = (4 * CLUSTER[:, None] + np.random.default_rng(0).normal(0, 0.3, (40, 2))).as
 TENSOR = torch.from_numpy(X)
 FRAME = pd.DataFrame(X, columns=["a", "b"]).assign(shop=np.repeat(["east", "west"], 20))
 PIXELS = (40 + 30 * X).astype(np.uint8).reshape(40, 1, 1, 2)
-SCALED = PIXELS / 127.5 - 1
 RECORDS = [{"x": x, "weight": 1.0} for x in X]
 
 
@@ -75,10 +74,10 @@ READERS = {
     "tensors": (lambda: fl.from_datasets(TensorDataset(TENSOR)), TensorDataset(TENSOR)),
     "bare samples": (lambda: fl.from_datasets([DataLoader(list(TENSOR), 8, collate_fn=torch.stack)] * 2), X),
     "records": (lambda: fl.from_datasets(RECORDS, target=False, inputs="x"), RECORDS),
-    "images": (lambda: fl.from_folder(images(".")), SCALED),
-    "images in splits": (lambda: fl.from_folder(images("train", "test")), SCALED),
-    "images by client": (lambda: fl.from_folder(images("east", "west"), label=False), SCALED),
-    "parquet": (lambda: fl.from_folder(parquet()), SCALED)}
+    "images": (lambda: fl.from_folder(images(".")), PIXELS),
+    "images in splits": (lambda: fl.from_folder(images("train", "test")), PIXELS),
+    "images by client": (lambda: fl.from_folder(images("east", "west"), label=False), PIXELS),
+    "parquet": (lambda: fl.from_folder(parquet()), PIXELS)}
 
 
 @pytest.mark.parametrize("reader", READERS)

@@ -17,6 +17,7 @@ from fedlab_widgets.parts.task.arrays import ROWS, same_data
 from fedlab_widgets.parts.task.benchmarks import austen
 from fedlab_widgets.parts.task.language import mean_loss
 from fedlab_widgets.readers.text.tokenizer import tokenizer_of
+from fedlab_widgets.runs.export import new_rows
 
 from ...tiny_language import tiny_model, tiny_texts
 
@@ -187,7 +188,8 @@ def test_classification_is_that_of_transformers(models, tmp_path, kind, adapter)
     batch = hf.AutoTokenizer.from_pretrained(folder)(TEST, padding=True, return_tensors="pt")
     out = model.eval()(**batch, labels=torch.tensor([int("cat" not in text) for text in TEST]))
     assert done.history.loss[0] == pytest.approx(out.loss.item(), abs=1e-5) and "lacks" not in notes(done)
-    assert done.predict(TEST).tolist() == out.logits.argmax(1).tolist()
+    assert done.predict(TEST).tolist() == [("cat", "none")[i] for i in out.logits.argmax(1)]
+    assert new_rows.predict(TEST, folder, probabilities=True) == pytest.approx(done.predict_proba(TEST), abs=1e-5)
     with pytest.raises(fl.BadInput, match="trains a classifier"):
         fl.write(done)
 
@@ -307,7 +309,7 @@ def test_a_hub_name_is_downloaded_in_steps_and_named_by_the_adapter(models, tmp_
     assert asked == [False]
     folder = run(experiment(labelled("org/tiny")), tmp_path).save_model(tmp_path / "adapter")
     assert json.loads((folder / "adapter_config.json").read_text())["base_model_name_or_path"] == "org/tiny"
-    assert asked == [False, True] and not [f for f in folder.iterdir() if str(tmp_path).encode() in f.read_bytes()]
+    assert asked == [False, True] and not [f for f in folder.rglob("*.*") if str(tmp_path).encode() in f.read_bytes()]
 
 
 # --- bad input --------------------------------------------------------------------------------------------------------

@@ -45,7 +45,7 @@ def test_own_data_bring_a_backbone_that_leaves_with_them(shown, screen, tmp_path
     box = s.lab.keep.new_sample
     box.sample.value = str(tmp_path / "photos/day/s0-000.png")  # or a text
     box.predict()
-    assert f": {e.task.labels[run.predict([box.sample.value])[0]]}<" in box.status.value
+    assert f": {run.predict([box.sample.value])[0]}<" in box.status.value
     s.set(method="lora")
     ways = [way for _, way in s.lab._state.conflicts.find().ways_out]
     assert all(way.task == task for way in ways)
