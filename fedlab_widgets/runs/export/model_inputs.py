@@ -177,7 +177,8 @@ def _images(x: Any, about: Description, tools: Tools) -> NewSamples:
     if sources is None and "shape" in about and not _has_integers(x):
         return _arrays(x, about, tools)
     if sources is None:
-        sources = [_image_of(each, form) for each in (x if np.iterable(x) and len(x) else [x])]
+        is_batch = (isinstance(x, (list, tuple)) or getattr(x, "ndim", 0)) and len(x)
+        sources = [_image_of(each, form) for each in (x if is_batch else [x])]
     if "backbone" not in about and "needs_transform" not in about:
         return NewSamples(in_batches(torch.from_numpy(image_files.scaled([*sources], form))), rows)
     originals = _few_at_a_time(image_files.originals(sources, form["bits"]))

@@ -2,7 +2,6 @@
 
 from io import BytesIO
 
-import numpy as np
 import pandas as pd
 import pytest
 from sklearn import datasets

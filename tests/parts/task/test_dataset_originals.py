@@ -1,6 +1,5 @@
 """A named backbone reads the images or texts of a Dataset as it reads those of a folder or a list."""
 
-
 import datasets
 import numpy as np
 import pytest
