@@ -177,7 +177,7 @@ def _images(x: Any, about: Description, tools: Tools) -> NewSamples:
     if sources is None and "shape" in about and not _has_integers(x):
         return _arrays(x, about, tools)
     if sources is None:
-        is_batch = (isinstance(x, (list, tuple)) or getattr(x, "ndim", 0)) and len(x)
+        is_batch = (isinstance(x, (list, tuple)) or getattr(x, "ndim", 0) > 0) and len(x) > 0
         sources = [_image_of(each, form) for each in (x if is_batch else [x])]
     if "backbone" not in about and "needs_transform" not in about:
         return NewSamples(in_batches(torch.from_numpy(image_files.scaled([*sources], form))), rows)
