@@ -399,7 +399,8 @@ class Run(StoredRun, MemberHints):
             Values of your target, such as 5, True or "spam"; these are class indices for a built-in dataset, and for a
             Dataset that has them. For a multi-label task, 0 or 1 per label; for segmentation, masks. Example:
             `run.predict(new_patients, client="cleveland")`.
-            Without `x`, an object with the arrays `targets`, `predictions`, `probabilities`, `groups` and `clients`.
+            Without `x`, an object with the arrays `targets`, `predictions`, `probabilities`, `groups`, `clients`, and
+            `rows` or `files`.
 
         Raises:
             BadInput: If x does not match the training data, or a required client or group is missing or unknown.
