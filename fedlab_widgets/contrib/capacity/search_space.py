@@ -40,7 +40,7 @@ class SearchSpace:
 
     def __init__(self, run: Run, **objects: Any):
         self._run, self._local = run, partial_training(run)
-        model, world = run.model(**objects), cpu_world(run.experiment, run.events)
+        model, world = run._model_as_trained(**objects), cpu_world(run.experiment, run.events)
         with cpu_only(run.events):
             self._supernet = Supernet.of(world)
         self._world, self._weights = world, world.layout.flatten(model, world.dtype, world.device)
@@ -123,7 +123,7 @@ class SearchSpace:
                 if alone.status != "finished":
                     raise BadInput(f"training {each} from scratch has {alone.status}; if it diverged, reduce local.lr")
                 with cpu_only(alone.events):
-                    found.append(self._describe(each, alone.model()))
+                    found.append(self._describe(each, alone._model_as_trained()))
         return pd.DataFrame(found)
 
     def consistency(self, scratch: pd.DataFrame) -> dict[str, float]:

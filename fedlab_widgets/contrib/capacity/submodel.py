@@ -12,15 +12,17 @@ from ...core.errors import BadInput
 from ...core.world import World
 from ...engine.build_world import cpu_world
 from ...runs.store.stored_run import StoredRun
+from ...runs.store.trained_model import with_target_units
 from .base import PartialTraining
 from .supernet import Supernet, Width
 
 
 def submodel(run: StoredRun, width: float | Sequence[float], best: bool, objects: dict[str, Any]) -> nn.Module:
     """See `Run.submodel`."""
-    local, model = partial_training(run), run.model(best=best, **objects)
+    local, model = partial_training(run), run._model_as_trained(best=best, **objects)
     world = cpu_world(run.experiment)
-    return local.submodel(world, world.layout.flatten(model, world.dtype, world.device), checked_width(world, width))
+    model = local.submodel(world, world.layout.flatten(model, world.dtype, world.device), checked_width(world, width))
+    return with_target_units(model, run.experiment, run.events)
 
 
 def partial_training(run: StoredRun) -> PartialTraining:

@@ -18,6 +18,7 @@ from .fingerprint import HOOKS
 from .module_settings import settings_of
 from .recurrent import is_cudnn_hook, set_cudnn_hooks
 
+TARGET_SCALE = "fedlab_target_scale"   # the attribute of a layer that `in_target_units` has changed
 _ORIGINAL_SETTINGS = WeakIdKeyDictionary()   # by copy
 
 
@@ -79,6 +80,10 @@ def own_copy(module: nn.Module) -> nn.Module:
         raise BadInput(f"{type(module).__name__} cannot be copied ({str(error).splitlines()[0]}), and every client "
                        "needs a copy; keep files, locks and similar objects outside the module") from error
     move(copy, torch.device("cpu"))
+    for layer in (layer for layer in copy.modules() if hasattr(layer, TARGET_SCALE)):
+        from .target_units import standardise  # it imports this module
+
+        standardise(layer)   # a run's model starts the next run as it was trained
     _ORIGINAL_SETTINGS[copy] = settings_of(module)
     return set_training(copy)
 

@@ -81,7 +81,7 @@ def final_model(run: StoredRun, client: int | str | None, best: bool, thresholds
         raise BadInput("this run ranks items for users, so it has no per-sample predictor; use run.recommend() for "
                        "rankings, or run.model() for the weights")
     client = run._client_id(client)
-    net, e = run.model(client, best=best), run.experiment
+    net, e = run._model_as_trained(client, best=best), run.experiment
     start = next((event for event in run.events if isinstance(event, Started)), None)
     if start is None:
         raise BadInput(f"{run.path} has a checkpoint but no recorded events; restore events.jsonl from a copy")

@@ -51,7 +51,7 @@ from .lineage import branchings, experiment_in
 from .run_folder import BEST, SNAPSHOT, SPEC, RunFolder
 from .supplied_objects import supplied
 from .tables import add_privacy, add_validation_results, client_table, history_rows, with_standard_columns
-from .trained_model import trained_model
+from .trained_model import trained_model, with_target_units
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -317,7 +317,8 @@ class StoredRun:
     ) -> torch.nn.Module:
         """The trained model, as a new module on the CPU in eval mode.
 
-        It takes prepared features and has no decision thresholds; `predict` and `save_model` add both.
+        It takes prepared features and has no decision thresholds; `predict` and `save_model` add both. A regression's
+        outputs are in the target's units.
 
         Args:
             client: The ID or name of the client whose personalised model is returned. Required if some layers stay
@@ -334,16 +335,26 @@ class StoredRun:
         Raises:
             BadInput: If there is no such model or checkpoint, or an object is missing or does not match.
         """
+        model = self._model_as_trained(client, best=best, strict=strict, **objects)
+        model = with_target_units(model, self.experiment, self._intact_events())
+        TRAINED_ON[model] = dict(self.experiment.task).get("sha256", "")
+        return model
+
+    def _model_as_trained(
+        self, client: int | str | None = None, *, best: bool = False, strict: bool | None = None, **objects: Any
+    ) -> torch.nn.Module:
+        """`model`, except that a regression's outputs are standardised if its targets were."""
         experiment = supplied(self._folder, self.experiment, objects, strict, used=("net",))
         checkpoint = self._checkpoint(best)
-        events: list[Event] = []
-        with suppress(BadInput):  # the weights do not depend on an intact event log
-            events = self.events
-        model = trained_model(self._folder, experiment, self._client_id(client), checkpoint, events)
-        TRAINED_ON[model] = dict(experiment.task).get("sha256", "")
+        model = trained_model(self._folder, experiment, self._client_id(client), checkpoint, self._intact_events())
         self._note_model_code(experiment, strict)
         self._holding(experiment)
         return model
+
+    def _intact_events(self) -> list[Event]:
+        with suppress(BadInput):  # the weights do not depend on an intact event log
+            return self.events
+        return []
 
     def _checkpoint(self, best: bool) -> str:
         """The name of the file that holds a model. Raises BadInput if the best model was not saved.

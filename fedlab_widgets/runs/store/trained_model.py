@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 
 from ...core.advice import advice
+from ...core.data.model_io import main_output
 from ...core.errors import BadInput
 from ...core.events import Event
 from ...core.layout import Layout, converted, named_tensors
@@ -66,6 +68,27 @@ def trained_model(folder: RunFolder, e: Experiment, client: int | None, checkpoi
         return _without_data(folder, e, checkpoint)
     with cpu_only(events):
         return _with_data(*restored(folder, e, checkpoint), client)
+
+
+def with_target_units(model: nn.Module, e: Experiment, events: Sequence[Event]) -> nn.Module:
+    """A run's model, changed so that a regression's outputs are in the target's units."""
+    task: Any = e.task
+    if e.net.own_task or not getattr(task, "target_std", ()):
+        return model
+    from ...core.user_code.target_units import in_target_units
+
+    settings = last_settings(events)
+    source = task if settings else cpu_world(e).data   # private training and bounded models have scales of their own
+    mean, std = settings.get("targets", (source.target_mean, source.target_std))
+    if not any(mean) and set(std) == {1}:
+        return model
+    # The hook of a pickled model should not hold the task and its data.
+    has_own_output = task.output_spec.selected or user_defines(task, "prediction")
+    select = task.prediction if has_own_output else partial(main_output, classes=len(std))
+    shape = [settings["features"]] if "features" in settings else task._sizes().shape
+    x = torch.randn(8, *shape, generator=torch.Generator().manual_seed(0))
+    trials = x.to(next(model.parameters(), x).dtype), (x > 0).long()
+    return in_target_units(model, torch.tensor([mean, std], dtype=torch.float64), select, trials)
 
 
 def _warming_parts(e: Experiment) -> list[Any]:

@@ -186,8 +186,9 @@ def test_one_target_moves_the_sum_by_two_clipping_norms_at_most(reader, tmp_path
 def test_predictions_use_the_scale_that_the_run_began_with(tmp_path):
     fl.run(regression("arrays"), tmp_path / "run")
     run = fl.open_run(tmp_path / "run").resume(rounds=2)
-    scaled = run.model()(torch.tensor(X[100:])).detach().numpy()[:, 0]
+    scaled = run._model_as_trained()(torch.tensor(X[100:])).detach().numpy()[:, 0]
     assert run.predict(X[100:]) == pytest.approx(scaled * TARGET[100:].std() + TARGET[100:].mean(), rel=1e-5)
+    assert run.model()(torch.tensor(X[100:])).detach()[:, 0] == pytest.approx(run.predict(X[100:]), rel=1e-5)
     assert len({json.dumps(e.settings["targets"]) for e in run.events if isinstance(e, Started)}) == 1
     assert kinds(run) == (FITTED,)
 
