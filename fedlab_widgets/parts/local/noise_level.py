@@ -15,6 +15,7 @@ from ...core.accounting.sample_account import approximate_multiplier
 from ...core.errors import BadInput
 from ...core.fast.weighted import WeighsClasses
 from ...core.spec.auto import auto_names
+from ...core.spec.part import parts_in
 from ..partition.base import nested
 from .auto_rule import ADAM_RATE, CLIENTS, features_per_sample, for_adam, input_width, kind_of, rounded, tolerable_noise
 
@@ -84,8 +85,10 @@ def for_private_adam(sgd_settings: dict[str, Any], private: PrivateSGD, e: Exper
     """Adam divides each gradient by its size, which is mostly noise. This rate restores the steps of SGD."""
     settings = for_adam(sgd_settings, e)
     automatic = auto_names(private)
-    if "lr" not in automatic or e.task._is_corpus or not input_width(e):  # the noise could erase pretrained weights
+    is_pretrained = e.net.tuned_base or any(getattr(part, "pretrained", False) for part in (e.net, *parts_in(e.net)))
+    if "lr" not in automatic or is_pretrained and not input_width(e):  # the noise could erase its weights
         return settings
+    automatic |= {"steps"} if "epochs" in automatic else set()  # on a corpus, they replace the epochs
     trial = private.model_copy(update={name: value for name, value in settings.items() if name in automatic})
     rate_like_sgd = sgd_settings["lr"] * _noise_per_gradient(trial, e)
     workload = _workload(trial, e)
