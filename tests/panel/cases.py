@@ -54,6 +54,7 @@ def groups(photos=None):
     found = {
         "tuning": {table.name: table.experiment for table in tables.TUNING},
         "further": {table.name: table.experiment for table in tables.FURTHER},
+        "clients": {table.name: table.experiment for table in tables.OWN_CLIENTS},
         "adam": {table.name: partial(with_adam, table) for table in tables.FURTHER},
         "weighted": {table.name: table.experiment for table in tables.WEIGHTED},
         "shipped": {task.__name__: case(task) for task in SHIPPED},
