@@ -29,7 +29,8 @@ def terms_of(private: Local, local: Local) -> dict[str, Any]:
     """The arguments of `private()` that put other local training under the same DP-SGD, apart from its own clipping."""
     stepping = {"rule"}.union(*(type(plain).model_fields for plain in RULES.values()))
     terms = {name: value for name, value in as_written(private).items() if name not in stepping}
-    return terms | {"clip": dict(local.optimiser_in_force).get("clip") or dict(private)["clip"]}
+    clip = as_written(local.optimiser_in_force).get("clip")
+    return terms | {"clip": dict(private)["clip"] if clip in (None, AUTO) else clip}
 
 
 def with_dp_sgd(local: Local, **budget: Any) -> Local | None:

@@ -40,18 +40,63 @@ def test_the_values_follow_the_sizes_and_what_is_trained():
     expected = [
         ({}, (1, 0.1, 0)),
         ({"task": fl.MNIST()}, (1, 0.1, 0)),
-        ({"task": fl.Parkinsons()}, (1, 0.033, 0)),
+        ({"task": fl.Parkinsons()}, (1, 0.1, 0)),
         ({"task": table(2000, 4)}, (5, 0.1, 0)),
         ({"task": table(500, 24)}, (20, 0.1, 0.025)),
         ({"task": table(500, 24), "local": fl.SGD(lr=0.1)}, (20, 0.1, 0)),
         ({"task": table(100, 40)}, (20, 0.1, 0.05)),
         ({"task": fl.from_arrays(samples(100, 40), np.arange(100) % 2)}, (20, 0.1, 0)),
-        ({"task": fl.from_arrays(samples(100, 30), samples(100))}, (20, 0.02, 0)),
+        ({"task": fl.from_arrays(samples(100, 30), samples(100))}, (20, 0.1, 0)),
+        ({"task": fl.from_arrays(samples(100, 30), samples(100), scale_targets=False)}, (20, 0.02, 0)),
         ({"task": images}, (4, 0.04, 0)),
         ({"task": images, "net": fl.CNN()}, (1, 0.1, 0)),
         ({"task": images, "net": fl.Pretrained(torch.nn.Flatten())}, (20, 0.5, 0)),
     ]
     assert [numbers(fl.Experiment(**fields)) for fields, _ in expected] == [values for _, values in expected]
+
+
+def stations():
+    """Ten days' temperatures and the next, at stations with different climates. Unclipped SGD diverges on them."""
+    station = np.arange(200) // 20
+    days = 8 * samples(10, 1)[station] + samples(200, 11, seed=1).cumsum(1)
+    return fl.from_arrays(days[:, :10] / days.std(), days[:, 10], client=station)
+
+
+def test_a_regression_is_clipped_unless_a_choice_says_otherwise():
+    e = fl.Experiment(task=stations())
+    expected = [
+        ({}, 1),
+        ({"method": fl.SCAFFOLD()}, 1),
+        ({"method": fl.FedRep()}, 1),
+        ({"local": fl.OrderedDropout()}, 1),
+        ({"local": e.local.private()}, 5),
+        ({"local.clip": 3}, 3),
+        ({"local.clip": None}, None),
+        ({"local.clip": None, "method": fl.FedRep()}, None),
+        ({"lr": 0.1}, None),
+        ({"local": fl.Adam()}, None),
+        ({"task": fl.Digits()}, None),
+    ]
+    for changes, clip in expected:
+        changed = e.changed(**changes)
+        saved = fl.Experiment.from_json(changed.to_json())
+        assert saved == changed and repr(saved.local) == repr(changed.local)
+        assert saved.changed(task=changed.task).local.optimiser_in_force.clip == clip, changes
+
+
+def test_the_default_regression_equals_clipped_pytorch_and_learns(tmp_path):
+    x, y = torch.tensor(samples(20, 1).repeat(30, 1)), torch.tensor(samples(20))
+    model = torch.nn.Linear(30, 1)
+    e = fl.Experiment(task=fl.from_arrays(x, y, test=(x + 1, y), validation=0), net=model, rounds=1)
+    run = fl.run(e.changed(partition=fl.IID(clients=1), epochs=3), tmp_path / "one")
+    optimiser = torch.optim.SGD(model.parameters(), lr=0.1)
+    for _ in range(3):
+        optimiser.zero_grad()
+        torch.nn.functional.mse_loss(model(x)[:, 0], (y - y.mean()) / y.std(correction=0)).backward()
+        torch.nn.utils.clip_grad_norm_(model.parameters(), 1)
+        optimiser.step()
+    torch.testing.assert_close(run._model_as_trained().weight, model.weight)
+    assert fl.run(fl.Experiment(task=stations(), net=fl.Logistic(), rounds=5), tmp_path / "all").reported["r2"] > 0.85
 
 
 def test_the_private_rate_falls_as_the_noise_rises():
@@ -110,10 +155,12 @@ def test_the_rate_of_adam_rises_only_where_noise_shortens_its_steps(adam):
         plain,
         private(plain.changed(local=adam(lr=1e-3))),
         e.changed(**{"local.noise_multiplier": 0}),
-        e.changed(task=fl.Austen()),
-        e.changed(task=fl.MNIST(), net=fl.CNN()),
+        e.changed(task=fl.Austen(), net=fl.AustenTransformer()),
+        e.changed(task=fl.Austen(), net=fl.LoRA(of=fl.AustenTransformer())),
     ]
     assert {each.local.lr for each in unchanged} == {1e-3}
+    untrained = [e.changed(task=fl.Austen()), e.changed(task=fl.MNIST(), net=fl.CNN())]
+    assert min(each.local.lr for each in untrained) > 4e-3
 
 
 def test_a_head_with_few_classes_tolerates_less_noise():

@@ -99,7 +99,7 @@ class PartialTraining(fl.HoldsOptimiser):
     batch: int | None = _like_sgd("batch")
     momentum: float = Field(0.0, ge=0, lt=1, description="momentum factor")
     weight_decay: float = _like_sgd("weight_decay")
-    clip: float | None = Field(None, gt=0, description="maximum gradient norm; no clipping if empty")
+    clip: float | None = _like_sgd("clip")
     lr_decay: float = Field(1.0, gt=0, le=1, description="factor applied to the learning rate after every round")
 
     def _reconciled(self, base: Any) -> Any:

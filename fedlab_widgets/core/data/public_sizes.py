@@ -15,7 +15,7 @@ class Sizes(NamedTuple):
         shape: The shape of one sample's inputs; () if it is unknown, or they are texts.
         classes: The number of classes.
         clients: The number of clients that the data define, if any.
-        is_scaled: Whether a table's reader has standardised the features, and bounded them for regression.
+        is_scaled: Whether a table's reader has standardised the features.
         adapts_epochs: Whether few samples get more epochs. Named datasets keep the one epoch that papers use.
     """
 

@@ -15,6 +15,7 @@ from pydantic.fields import FieldInfo
 
 AUTO = "auto"
 AUTO_NAMES = "_auto"  # the key of these fields' names, in a spec's `vars` and in the dictionaries that edits work on
+USUALLY_EMPTY = "usually_empty"  # the flag of a field that is "auto" by default, and is listed only if it gets a value
 S = TypeVar("S", bound=BaseModel)
 
 
@@ -39,7 +40,8 @@ def auto_fields(cls: type[BaseModel]) -> frozenset[str]:
 
 def declared_default(field: FieldInfo) -> Any:
     """A field's default as one would write it."""
-    return AUTO if has_flag(field, AUTO) and field.default is not None else field.default
+    is_auto = has_flag(field, USUALLY_EMPTY) or has_flag(field, AUTO) and field.default is not None
+    return AUTO if is_auto else field.default
 
 
 def written_default(cls: type[BaseModel], name: str) -> Any:
@@ -57,7 +59,8 @@ def auto_values(spec: BaseModel, prefix: str = "") -> Iterator[tuple[str, Any]]:
     """Yield the dotted path and the current value of everything in a spec that is set to "auto"."""
     for name, value in spec:
         if name in auto_names(spec):
-            yield prefix + name, value
+            if value is not None or not has_flag(type(spec).model_fields[name], USUALLY_EMPTY):
+                yield prefix + name, value
         elif isinstance(value, BaseModel):
             yield from auto_values(value, f"{prefix}{name}.")
 
@@ -113,6 +116,9 @@ def _validate(cls: type[S], fields: Any, validate: Callable[[Any], S]) -> S:
         if isinstance(value, str) and value == AUTO:
             names.add(name)
             fields.pop(name, None)
-            if cls.model_fields[name].default is None:
+            if declared_default(cls.model_fields[name]) is None:
                 fields[name] = 1  # a valid count, until an experiment computes it
+    if not names:  # as in a copy of all fields, such as JSON, which cannot tell an empty value from "auto"
+        empty = (name for name in auto_fields(cls) if fields.get(name) is None)
+        names = {name for name in empty if has_flag(cls.model_fields[name], USUALLY_EMPTY)}
     return set_auto(validate(fields), names)

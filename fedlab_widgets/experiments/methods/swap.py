@@ -220,7 +220,7 @@ def _gives_way(setting: Experiment, kept: Experiment, path: str) -> bool:
     """Whether a number of the optimiser was computed for the setting, so that the method's may replace it."""
     if path in setting.automatic.keys() & kept.automatic.keys() & {"local.batch", "local.shared_by"}:
         return True
-    if path not in setting.automatic.keys() & {"local.epochs", "local.lr", "local.weight_decay"}:
+    if path not in setting.automatic.keys() & {"local.epochs", "local.lr", "local.weight_decay", "local.clip"}:
         return False
     return path in kept.automatic or value_at(setting, path) != value_at(DEFAULTS["local"], path.removeprefix("local."))
 

@@ -12,7 +12,7 @@ from typing import Any
 from pydantic.fields import FieldInfo
 
 from ...core.errors import BadInput
-from ...core.spec.auto import AUTO, AUTO_NAMES, auto_fields, auto_names, written_alike
+from ...core.spec.auto import AUTO, AUTO_NAMES, auto_fields, auto_names, written_default, written_alike
 from ...core.spec.part import Part, Spec, catalogue, parts_in
 from ...core.spec.problem import problems_of
 from ...parts.aggregate.mean import BOUNDED_MEAN
@@ -51,7 +51,7 @@ class Incompatible(BadInput):
 def _with_defaults(cls: type[Part]) -> dict[str, Any]:
     new = {"part": cls.name, **{name: draft(info.get_default(call_default_factory=True))
                                 for name, info in cls.model_fields.items() if not info.is_required()}}
-    automatic = {name for name in auto_fields(cls) - {"of"} if new[name] is not None}
+    automatic = {name for name in auto_fields(cls) - {"of"} if written_default(cls, name) == AUTO}
     return new | {AUTO_NAMES: automatic} if automatic else new
 
 

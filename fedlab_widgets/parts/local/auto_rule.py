@@ -1,4 +1,4 @@
-"""The rule that sets an optimiser's automatic epochs, batch size, learning rate and weight decay.
+"""The rule that sets an optimiser's automatic epochs, batch size, learning rate, weight decay and clipping.
 
 It reads only public facts, so it costs no privacy: sizes, the width of what is trained, and the noise of DP-SGD.
 `python -m tests.panel` measures it on real data.
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 BATCH = 32
 RATE = 0.1
 ADAM_RATE = 1e-3
+CLIP = 1.0  # of a regression's gradient, for standardised targets
 LOWEST_RATE = 0.01  # that wide inputs alone lead to
 HIGHEST_RATE = 0.5  # of a head with many classes
 STEPS = 20  # per round; with fewer, a classifier barely learns a rare class
@@ -33,12 +34,15 @@ USUAL_WIDTH = 100  # of a model whose layers are unknown
 def automatic_settings(optimiser: Any, e: Experiment) -> dict[str, Any]:
     """The settings that suit SGD in an experiment, were there no noise."""
     sizes = e.task._sizes(optimiser.protects_persons)
+    # With a chosen learning rate, `SGD(lr=...)` means what it means in PyTorch.
+    may_add = "lr" in auto_names(optimiser)
+    clips = _is_clipped(optimiser, e)
     return {
         "batch": e.task.batching.size or BATCH,
         "epochs": _epochs(e, sizes),
-        "lr": rounded(_learning_rate(e, sizes)),
-        # With a chosen learning rate, `SGD(lr=...)` means what it means in PyTorch.
-        "weight_decay": rounded(_weight_decay(e, sizes)) if "lr" in auto_names(optimiser) else 0.0,
+        "lr": rounded(_learning_rate(e, sizes, clips)),
+        "weight_decay": rounded(_weight_decay(e, sizes)) if may_add else 0.0,
+        "clip": CLIP if may_add and clips else None,
     }
 
 
@@ -87,19 +91,25 @@ def _epochs(e: Experiment, sizes: Sizes) -> int:
     return math.ceil(steps / steps_per_epoch)
 
 
-def _learning_rate(e: Experiment, sizes: Sizes) -> float:
+def _is_clipped(optimiser: Any, e: Experiment) -> bool:
+    """Whether a regression's gradient is clipped. Short steps would never reach targets of an unknown scale."""
+    is_automatic = "clip" in auto_names(optimiser) and e.local._takes_clipping
+    return bool(getattr(e.task, "target_std", ()) and (is_automatic or dict(optimiser).get("clip")))
+
+
+def _learning_rate(e: Experiment, sizes: Sizes, clips: bool) -> float:
     """The loss's curvature grows with the width if inputs are correlated, as pixels are, and falls with the classes."""
     highest = RATE
     if e.net.cached_backbone:
         highest = min(RATE * sizes.classes / 2, HIGHEST_RATE)
-    # The squared error diverges beyond its limit, whereas the gradient of the cross-entropy is bounded.
-    limit = 0.6 if kind_of(e) == "regression" and not sizes.is_scaled else 100
+    # Unless it is clipped, the squared error diverges beyond its limit. The gradient of the cross-entropy is bounded.
+    limit = 0.6 if kind_of(e) == "regression" and not clips else 100
     return min(highest, max(limit / (input_width(e) or 1), LOWEST_RATE))
 
 
 def _weight_decay(e: Experiment, sizes: Sizes) -> float:
     """With few samples per feature, a classifier becomes overconfident. The remedy needs features of a known scale."""
-    if kind_of(e) != "classification" or not sizes.is_scaled or not e.local._takes_weight_decay:
+    if kind_of(e) != "classification" or not sizes.is_scaled or not e.local._takes_any_sgd:
         return 0.0
     decay = min(features_per_sample(sizes) / 3, HIGHEST_DECAY)
     return decay if decay >= LOWEST_DECAY else 0.0

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import Field
 
 from ...core.errors import BadInput
-from ...core.spec.auto import as_written, auto_names, auto_values, set_auto, with_computed
+from ...core.spec.auto import AUTO, as_written, auto_names, auto_values, set_auto, with_computed
 from ...core.spec.part import OMIT_DEFAULT
 from ...core.spec.sharing import defining_class
 from .adam import Adam
@@ -45,7 +45,7 @@ def with_noise(optimiser: Optimiser, privacy: dict[str, Any]) -> PrivateSGD:
             f"DP-SGD cannot take the steps of {type(optimiser).__name__}; call private() on fl.SGD, fl.Adam or fl.AdamW"
         )
     settings = as_written(optimiser) | stated
-    if settings["clip"] is None:
+    if settings["clip"] in (None, AUTO):
         del settings["clip"]
     for names in PrivateSGD.alternatives:
         if privacy.keys() & names:
@@ -60,4 +60,4 @@ def without_noise(private: Any) -> Optimiser:
     settings = {name: value for name, value in private if name != "clip"}
     plain = RULES.get(settings.get("rule", ""), RULES["sgd"])
     shared = {name: settings[name] for name in type(plain).model_fields if name in settings}
-    return set_auto(plain.model_copy(update=shared), auto_names(private))
+    return set_auto(plain.model_copy(update=shared), {*auto_names(private), "clip"})

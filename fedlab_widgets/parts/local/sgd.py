@@ -6,7 +6,7 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core.random import seeds
-from ...core.spec.auto import auto_field
+from ...core.spec.auto import USUALLY_EMPTY, auto_field
 from ...core.spec.part import part, slots
 from ...core.spec.problem import Problem
 from ...core.text import listed
@@ -57,7 +57,8 @@ class SGD(Optimiser):
     momentum: float = Field(0.0, ge=0, lt=1, description="momentum factor")
     keep_momentum: bool = Field(False, description="keep each client's momentum buffer between rounds")
     weight_decay: float = auto_field(0.0, ge=0, le=10, description="weight decay (L2 penalty)")
-    clip: float | None = Field(None, gt=0, description="maximum gradient norm; no clipping if empty")
+    clip: float | None = auto_field(None, {USUALLY_EMPTY: True}, gt=0,
+                                    description="maximum gradient norm; no clipping if empty")
     schedule: ScheduleName = "constant"
     lr_end: FinalFactor = 0.0
     lr_decay: Decay = 0.9

@@ -19,6 +19,7 @@ from ...core.types import Cohort
 from ...core.user_code.user_objects import implements, user_defines
 from ..encode.update import Uncompressed
 from ..local.client import has_batches
+from ..local.holds_optimiser import FOLLOW_RATE
 from ..local.sgd import SGD
 from .discard_check import DiscardCheck
 from .hook_call import OPTIMISER
@@ -179,7 +180,7 @@ def _is_chosen(optimiser: Any, name: str) -> bool:
     automatic = auto_names(optimiser)
     if name != OPTIMISER:
         return name not in automatic
-    chosen = optimiser.with_settings(weight_decay=0.0) if "weight_decay" in automatic else optimiser
+    chosen = optimiser.with_settings(**{name: getattr(SGD(), name) for name in automatic & FOLLOW_RATE})
     return not chosen.takes_plain_steps
 
 

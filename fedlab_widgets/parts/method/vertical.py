@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from functools import partial
-from typing import Any
+from typing import Any, ClassVar
 
 import torch
 from pydantic import Field
@@ -14,16 +14,17 @@ import fedlab_widgets as fl
 class Vertical(fl.Method):
     """Vertical FL: clients send embeddings of their columns, and the server, which has the labels, returns gradients.
 
-    Without noise, this is SGD on the joined model. An absent client's embeddings count as zero. With two classes, the
-    history has `norm_leak_auc` and `direction_leak_auc`: how well the best-placed client can tell the labels from the
-    gradients that it received in a round, from 0.5 (not at all) to 1. The noise gives no differential privacy.
-    Raises BadInput without `fl.ByColumns` and `fl.Joined`. Source: Li et al. (2022b); the attacks and the noise follow
-    their code.
+    Without noise or clipping, this is SGD on the joined model. An absent client's embeddings count as zero. With two
+    classes, the history has `norm_leak_auc` and `direction_leak_auc`: how well the best-placed client can tell the
+    labels from the gradients that it received in a round, from 0.5 (not at all) to 1. The noise gives no differential
+    privacy. Raises BadInput without `fl.ByColumns` and `fl.Joined`. Source: Li et al. (2022b); the attacks and the
+    noise follow their code.
     """
 
     label = "Vertical FL"
     when = "when clients hold different columns of the same samples"
     needs_columns = sends_messages = has_own_steps = True
+    _takes_clipping: ClassVar[bool] = True   # each party clips the gradient of its own model
 
     noise: float = Field(0.0, ge=0, le=1000, title="gradient noise", description="norm of the Gaussian noise on each "
                          "returned gradient, relative to the largest gradient in its batch")
@@ -90,7 +91,8 @@ class Vertical(fl.Method):
 
     def phrase(self) -> str:
         noise = f", with Gaussian noise of {self.noise:g} times the largest gradient's norm" if self.noise else ""
-        return (f"SGD on their bottom models (lr = {self.lr:g}, epochs = {self.epochs}, batch = {self.batch}), "
+        clip = f", clip = {norm:g}" if (norm := self.optimiser_in_force.clip) else ""
+        return (f"SGD on their bottom models (lr = {self.lr:g}, epochs = {self.epochs}, batch = {self.batch}{clip}), "
                 f"exchanging embeddings and gradients with the server at every step{noise}")
 
 

@@ -20,7 +20,7 @@ from fedlab_widgets.parts.task.benchmarks.medical import HEART_COLUMNS, HOSPITAL
 # Accuracy, or R² for regression: vertical FL, scikit-learn's linear model, and its MLP.
 FIGURES = {"iris": (0.92, 0.95, 0.92), "wine": (1, 1, 1), "breast_cancer": (0.96, 0.97, 0.96),
            "digits": (0.96, 0.97, 0.97), "heart": (0.82, 0.81, 0.80), "adult": (0.82, 0.83, 0.83),
-           "diabetes": (0.41, 0.41, 0.40), "parkinsons": (0.46, 0.18, 0.50), "counties": (0.47, 0.46, 0.51)}
+           "diabetes": (0.41, 0.41, 0.40), "parkinsons": (0.52, 0.18, 0.50), "counties": (0.47, 0.46, 0.51)}
 REGRESSION = ("diabetes", "parkinsons", "counties")
 
 

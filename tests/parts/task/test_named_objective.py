@@ -28,7 +28,7 @@ def test_a_step_follows_the_loss_as_in_plain_pytorch(dataset, loss):
     model = nn.Linear(task.load().x.shape[1], task.load().outputs)
     local = fl.SGD(lr=0.5, steps=1, batch=None)
     e = fl.Experiment(task=task, net=model, partition=fl.IID(clients=1), local=local, rounds=1)
-    trained = fl.run(e, progress=False).model()
+    trained = fl.run(e, progress=False)._model_as_trained()
     x, y = e.client_data(0)
     loss(model(x).squeeze(1), y).backward()
     torch.testing.assert_close(trained.weight, model.weight - 0.5 * model.weight.grad)
