@@ -12,7 +12,7 @@ from typing import Any
 from pydantic.fields import FieldInfo
 
 from ...core.errors import BadInput
-from ...core.spec.auto import AUTO, AUTO_NAMES, auto_fields, auto_names, written_default, written_alike
+from ...core.spec.auto import AUTO, AUTO_NAMES, auto_fields, auto_names, written_alike, written_default
 from ...core.spec.part import Part, Spec, catalogue, parts_in
 from ...core.spec.problem import problems_of
 from ...parts.aggregate.mean import BOUNDED_MEAN

@@ -198,7 +198,7 @@ def untidy_task(outcome, loss):
     pytest.param("hinge", marks=pytest.mark.release), pytest.param("focal", marks=pytest.mark.release),
     pytest.param("absolute", marks=pytest.mark.release), pytest.param("huber", marks=pytest.mark.release)])
 @pytest.mark.parametrize("local, net", [(fl.SplitFed(lr=0.1, epochs=1, batch=None), fl.MLP(hidden=(5,))),
-                                        (fl.Vertical(batch=None), fl.Joined(embedding=3))])
+                                        (fl.Vertical(lr=0.1, batch=None), fl.Joined(embedding=3))])
 def test_every_loss_on_an_untidy_table_equals_pytorch(go, seen, name, local, net):  # noqa: F811
     outcome, loss, plain = LOSSES[name]
     if isinstance(loss, nn.BCEWithLogitsLoss):
