@@ -16,7 +16,6 @@ import numpy as np
 
 from ...core.advice import advice
 from ...core.data.favourable import NO, YES
-from ...core.data.targets import is_continuous
 from ...core.errors import BadInput
 from ...core.identifiers import NUMBER, Crossed, alike, columns_in, match
 from ...core.text import listed
@@ -39,7 +38,6 @@ from .table_encoding import ungrouped_note
 if TYPE_CHECKING:
     import pandas as pd  # slow to import
 
-MOST_LABELS = 50
 MOST_GROUPS = 1000
 FEWEST_ROWS = 10
 SPLIT_BY = ("split_by_time", "split_by_id")
@@ -154,7 +152,7 @@ def plan(
     personal = [] if as_in_0_9 else [name for name in personal_columns(table) if name not in {*never, *include}]
     others = [name for name in frame.columns if name not in never and name not in personal]
 
-    kind = role_columns.kind_of_targets(frame[outcomes], "outcome", kind) if outcomes else "other"
+    kind = role_columns.kind_of_targets(frame[outcomes], "outcome", kind, unlabelled) if outcomes else "other"
     has_classes = kind != "regression" and len(outcomes) == 1
     named = {role: name for role, name in roles.items() if name is not None}
     text = {role: name for role, name in named.items() if role != "outcome" or has_classes}
@@ -189,7 +187,6 @@ def plan(
     rows = frame if used.mask.all() else frame[used.mask]
     values = {role: values_of(column if used.mask.all() else column[used.mask]) for role, column in columns.items()}
     y, group, holder = values["outcome"], values.get("sensitive"), values.get("client")
-    kind = kind or ("regression" if is_continuous(y.different) else "classification")
     if len(outcomes) == 1:
         _check_labels(outcome, y, favourable, kind)
     if group is not None:
@@ -420,12 +417,6 @@ def _check_labels(outcome: Any, y: Values, favourable: Any, kind: str) -> None:
                 "clear such cells, or choose another column."
             )
         return
-    if len(labels) > MOST_LABELS:
-        raise BadInput(
-            f"outcome = {outcome!r} has {len(labels):,} distinct values ({some}), but classification "
-            f"supports 2 to {MOST_LABELS}; bin numbers first, or choose another column; to predict a number, "
-            + advice("kind", 'set kind="regression"')
-        )
     if favourable is not None and match(favourable, map(str, labels)) is None:
         raise BadInput(f"favourable = {favourable!r} is not a value of {outcome!r}; its values are {some}")
 

@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from ...core.data.targets import is_continuous
 from ...core.errors import BadInput
 from ...core.identifiers import Crossed
 from ...core.text import listed
+from ..samples.target_kind import target_kind
+from ..unlabelled import is_unlabelled
 from .table import Table
 
 if TYPE_CHECKING:
@@ -62,12 +63,11 @@ def group_column(table: Table, argument: str, given: Any) -> Any:
     return Crossed(names) if len(names) > 1 else next(iter(names), None)
 
 
-def kind_of_targets(targets: pd.DataFrame, argument: str, kind: str | None) -> str | None:
-    """The kind of task for some columns, or None if one column may still be classes. Raises BadInput for a misfit."""
+def kind_of_targets(targets: pd.DataFrame, argument: str, kind: str | None, unlabelled: Any = None) -> str:
+    """The kind of task for one or several columns, unless `kind` states it. Raises BadInput for a misfit."""
     if targets.shape[1] == 1:
         column = targets.iloc[:, 0]
-        is_fractional = column.dtype.kind == "f" and is_continuous(column.dropna().unique())
-        return kind or ("regression" if is_fractional else None)
+        return kind or target_kind(column[~is_unlabelled(column, unlabelled)], f"{argument} = {column.name!r}")
     for name, column in targets.items():
         if column.dtype.kind not in "biuf" and not {*column.dropna()} <= {0, 1}:
             raise BadInput(

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from ...core.data.targets import MOST_LABELS
 from ...core.errors import BadInput
 from ...disparity.pid import FEW_GROUPS
-from ...parts.task.frame_plan import MOST_LABELS
 from ...readers.tables.frame_columns import counts_rows, kind_of, values_of, words_in
 from ...readers.tables.person_columns import identifies_persons
 from ...readers.tables.table import Table

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from ...core.data.targets import MOST_LABELS
 from ...core.errors import BadInput
 from ...parts.task.arrays import Arrays
-from ...parts.task.frame_plan import MOST_LABELS
 from ...parts.task.texts import from_texts
 from ...readers.text.tokenizer import portable_name, tokenizer_of
 
