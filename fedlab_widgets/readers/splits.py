@@ -220,6 +220,23 @@ def marked(values: Iterable[Any], test: Any) -> tuple[list[str], list[str]]:
         (chosen, "the test set"), (others, TRAINED)) if its]
 
 
+def marked_as_validation(values: Iterable[Any], test: Any, validation: Any) -> tuple[list[str], list[str]]:
+    """Like `marked`, for validation samples. Without another test set they are that, and are not returned here.
+
+    A validation set of the user's overrides the column, and so does `validation=0`.
+
+    >>> [marked_as_validation(["train", "val"], test, 0.2)[0] for test in (None, 0.2)]
+    [[], ['val']]
+    """
+    names = {value: value for value in values if isinstance(value, str)}
+    suspects = [name for name in names if split_in(name)[0] == "validation"]
+    if not (suspects and is_share(validation) and validation):
+        return [], []
+    found = divide(names, test)
+    chosen = [name for name in suspects if name not in (*found.train, *found.test)]
+    return chosen, [f"samples marked {some(chosen)} are the validation set"] if chosen else []
+
+
 def some(names: Iterable[str]) -> str:
     """The first few names, for a message."""
     shown = list(map(repr, names))

@@ -19,6 +19,7 @@ STORED = {
     "__init__": "core",
     "earlier_custom_parts": "runs",
     "earlier_datasets": "readers",
+    "earlier_frames": "parts",
     "earlier_labs": "widgets",
     "earlier_privacy": "engine",
     "earlier_runs": "engine",

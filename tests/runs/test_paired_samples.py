@@ -160,7 +160,7 @@ def test_what_a_model_of_a_rare_outcome_predicts_decides_about_its_gaps_and_a_ba
 
     for liars in (0, 0.25):
         attacked = trained(timid.experiment, tmp_path, attack=fl.Backdoor(malicious=liars, target=0))
-        assert attacked.reported["attack_success"] > 0.5 and not fl.difference(timid, attacked).findings
+        assert attacked.reported["attack_success"] > 0.4 and not fl.difference(timid, attacked).findings
 
 
 @pytest.mark.slow

@@ -171,7 +171,7 @@ def test_a_sweep_keeps_its_table_and_runs(script, shown):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["sweep_plain", "sweep_tuned", "sweep_renamed"])
+@pytest.mark.parametrize("name", ["sweep_plain", "sweep_renamed"])
 def test_the_same_call_reuses_a_sweep_without_training(script, shown, name):
     before = event_files()
     assert_holds(script["columns"](script["run_sweep"](name).table()), without_marks(shown["table"]))
@@ -179,8 +179,18 @@ def test_the_same_call_reuses_a_sweep_without_training(script, shown, name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["sweep_private"])
-def test_a_sweep_with_seeded_noise_on_the_users_data_is_not_continued(script, refused, name):
+@pytest.mark.parametrize("name", ["sweep_tuned"])
+def test_a_sweep_on_a_table_is_reused_with_its_stored_task(script, shown, name):
+    before, (experiment, arguments) = event_files(), script["SWEEPS"][name]
+    stored = experiment().changed(task=fl.open_run(runs_in("stored")[0]).experiment.task)
+    sweep = fl.sweep(stored, **arguments, seeds=2, out="stored", workers=1, progress=False)
+    assert_holds(script["columns"](sweep.table()), without_marks(shown["table"]))
+    assert event_files() == before
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["sweep_private", "sweep_tuned"])
+def test_a_sweep_with_seeded_noise_or_other_features_is_not_continued(script, refused, name):
     before = event_files()
     refused(lambda: script["run_sweep"](name), "fl.open_sweep")
     assert event_files() == before

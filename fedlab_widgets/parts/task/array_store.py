@@ -7,6 +7,7 @@ import warnings
 from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
 import numpy as np
@@ -15,6 +16,9 @@ from ...readers.client_names import CLIENT_NAMES, names_as_arrays
 from ...readers.held_out_clients import TEST_CLIENT
 from ...readers.images.photos import DIGESTS, PhotoSet
 from ...readers.samples.own_hashes import HASHES
+
+if TYPE_CHECKING:
+    from ...stored.earlier_frames import GivenTable
 
 MOST_EARLIER = 7  # readings of one input: each holds on to it, and a task may be made many times
 
@@ -27,11 +31,13 @@ class Rows(dict[str, np.ndarray]):
         photos: The original images, if this process has read them from files.
         positions: If this process has read them, where the samples were that no fingerprinted array locates: those of
             a separate "test" or "validation" set, or all "texts".
+        table: The table that they were made of, if any.
     """
 
     title = ""
     photos: PhotoSet | None = None
     positions: Mapping[str, np.ndarray] = {}
+    table: GivenTable | None = None
     _earlier_readings: tuple[Callable[[], str], ...] = ()
     _earlier: dict[str, Rows] | None = None
 
@@ -53,6 +59,12 @@ class Rows(dict[str, np.ndarray]):
 
 ROWS: WeakValueDictionary[str, Rows] = WeakValueDictionary()
 _LAST: deque[Rows] = deque(maxlen=3)  # whoever makes a task anew in a later cell has them still
+REFUSED: deque[GivenTable] = deque(maxlen=1)  # an earlier version may have accepted it, and trained on it
+
+
+def given_tables() -> list[GivenTable]:
+    """The tables from which stored runs may get their samples."""
+    return [*filter(None, (rows.table for rows in [*ROWS.values()])), *REFUSED]
 
 
 def kept(rows: dict[str, np.ndarray], names: Mapping[str, tuple[str, ...]], title: str) -> str:

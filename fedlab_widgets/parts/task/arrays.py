@@ -35,6 +35,7 @@ from .supervised import Supervised
 
 SCHEMAS: dict[str, dict] = {}   # of the tasks that were made from tables, by fingerprint; see `table_schema`
 REREADERS: dict[str, Callable[[], None]] = {}   # by fingerprint, what reads the files of a stored run again
+STORED_SCHEMAS: dict[str, Callable[[], dict | None]] = {}   # by fingerprint, what reads a stored run's schema
 SPLIT_KEYS = ("times", "ids", "held_out", HASHES)
 STORAGE = ("keep_rows", "memory_only", "text_labels")   # fields that change no result
 UNTITLED = "my data"
@@ -380,13 +381,20 @@ def has_rows(task: Any) -> bool:
     """Whether the data can be had: of one's own rows only in a process that has them."""
     if not isinstance(task, Arrays):
         return getattr(task, "available", True)
-    return array_store.is_known(task.sha256, task.title)
+    return array_store.is_known(task.sha256, task.title) or any(
+        table.rebuilds(task) for table in array_store.given_tables())
 
 
 def same_data(task: Any, fingerprint: str) -> bool:
     """Whether a stored run with this fingerprint was trained on the task's input, by this version or an earlier one."""
     return isinstance(task, Arrays) and (
         task.sha256 == fingerprint or task.sha256 in ROWS and fingerprint in ROWS[task.sha256].earlier())
+
+
+def same_table(task: Any, stored: Any) -> bool:
+    """Whether the table of a task gives the samples of a stored task, under that one's schema."""
+    table = ROWS.get(task.sha256, Rows()).table if isinstance(task, Arrays) and isinstance(stored, Arrays) else None
+    return table is not None and table.rebuilds(stored)
 
 
 def kept_like(task: Any, other: Any) -> Any:

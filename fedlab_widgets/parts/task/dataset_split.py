@@ -9,7 +9,6 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from ...readers.samples.leaks import shared_id_notes
 from ...readers.samples.splitting import Splitting, drawn_test_set, split
 from ...stored import earlier_datasets
 from .dataset_contents import Contents
@@ -69,8 +68,7 @@ def _shared_sets(contents: Contents, task: Datasets) -> Sets:
     of_all = {name: torch.zeros(len(used), dtype=torch.int64) for name in keys}
     for name, values in keys.items():
         of_all[name][rows] = torch.from_numpy(values)
-    notes = (*parts.samples.notes, *shared_id_notes(parts.samples, splitting))
-    return Sets(rows[~is_test], (~used).nonzero()[:, 0], rows[is_test], of_all, notes)
+    return Sets(rows[~is_test], (~used).nonzero()[:, 0], rows[is_test], of_all, parts.samples.notes)
 
 
 def _earlier_sets(contents: Contents, task: Datasets) -> Sets:

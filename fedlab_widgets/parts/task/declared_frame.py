@@ -18,7 +18,7 @@ from ...readers.report import REPORTS, warn_user
 from ...readers.samples.own_hashes import plain_id, row_hashes
 from ...readers.samples.sample_keys import is_given
 from ...readers.samples.sample_table import SampleTable, declared_order
-from ...readers.samples.splitting import Splitting
+from ...readers.samples.splitting import Splitting, training_mask
 from ...readers.tables import role_columns, table_schema
 from ...readers.tables.declared_columns import DeclaredColumns, moments_of
 from ...readers.tables.declared_schema import Scale, Schema
@@ -28,7 +28,10 @@ from ...readers.tables.read_table import load_table
 from ...readers.tables.role_columns import UsedRows
 from ...readers.tables.table import Table
 from .arrays import Arrays, earlier_read_as, put_schema
-from .frame_plan import SPLIT_BY, check_count, leak_signs, tables_in
+from .frame_held_out import ids_in
+from .frame_notes import leak_signs
+from .frame_roles import SPLIT_BY, tables_in
+from .frame_rows import check_count
 from .objective import Options
 from .table_task import Arguments, table_task
 
@@ -54,18 +57,20 @@ class _Rows(NamedTuple):
 
 
 def declared_task(
-    load: Callable[[], Table], choices: Mapping[str, Any], name: str, keep_rows: bool, needs_group: bool = False
+    load: Callable[[], Table], choices: Mapping[str, Any], name: str, keep_rows: bool, as_in_0_9: bool = False
 ) -> Arrays:
-    """The task of a table and a schema. `choices` are the arguments of `from_frame`. Raises BadInput."""
+    """The task of a table and a schema. `choices` are the arguments of `from_frame`. Raises BadInput.
+
+    `as_in_0_9` drops the rows without a group, and takes undeclared scales from the test rows too.
+    """
     schema = _checked_schema(choices)
     options = _options(schema, choices)
     table = load()
-    rows = _rows(table, schema, choices.get("client") or table.client, needs_group)
+    rows = _rows(table, schema, choices.get("client") or table.client, needs_group=as_in_0_9)
     keys = _keys(rows, schema, choices)
     check_count(rows.used, table)
     used = rows.used.mask
-    moments = {column: moments_of(rows.columns.features[column][used]) for column in schema.unscaled}
-    scales = schema.pooled_scales([{column: found for column, found in moments.items() if found}])
+    scales = _scales(rows, schema, used.nonzero()[0])
     samples = _samples(rows, schema, scales)
 
     def held_out(argument: str, default: Any) -> Any:
@@ -76,12 +81,17 @@ def declared_task(
             return splits.mask_of(given, len(used), "a frame, ", argument)[used]
         clients = [*dict.fromkeys(map(str, samples.columns.get("client", ())))]
         named = named_sets(given if isinstance(given, Mapping) else tables, clients)
-        return SampleTable.joined([_separate_set(argument, *each, rows, schema, scales) for each in named])
+        return SampleTable.joined([_separate_set(argument, *each, rows, schema, scales, by_id) for each in named])
 
-    test, validation = held_out("test", table.tests or schema.test), held_out("validation", schema.validation)
-    splitting = Splitting(
-        test, validation, keys["split_by_time"], keys["split_by_id"], unlabelled=False, by_own_hash=True
-    )
+    def current_splitting() -> Splitting:
+        test, validation = held_out("test", table.tests or schema.test), held_out("validation", schema.validation)
+        return Splitting(test, validation, by_time, by_id, unlabelled=False, by_own_hash=True)
+
+    by_time, by_id = keys.values()
+    splitting = current_splitting()
+    if schema.unscaled and not as_in_0_9:  # the split does not depend on the scales
+        scales = _scales(rows, schema, used.nonzero()[0][training_mask(samples, splitting)])
+        samples, splitting = _samples(rows, schema, scales), current_splitting()
     task, _, _, notes = table_task(samples, Arguments(name, keep_rows, splitting, options, schema.favourable, False))
 
     fields = schema.scale_fields() | {"undeclared_scales": tuple(schema.unscaled)}
@@ -91,8 +101,8 @@ def declared_task(
     stored = schema.stored(scales)
     stored["roles"]["client"] = rows.client and str(rows.client)
     put_schema(task, stored)
-    if np.isnan(rows.columns.group[used]).any():  # 0.9 left these out
-        earlier_read_as(task, lambda: declared_task(load, choices, name, keep_rows, needs_group=True).sha256)
+    if not as_in_0_9 and (schema.unscaled or np.isnan(rows.columns.group[used]).any()):
+        earlier_read_as(task, lambda: declared_task(load, choices, name, keep_rows, as_in_0_9=True).sha256)
     REPORTS[task.sha256] = report = _report(rows, schema, task, keys, notes)
     warn_user(name, filter(None, [report.aloud()]))
     return task
@@ -170,6 +180,12 @@ def _keys(rows: _Rows, schema: Schema, choices: Mapping[str, Any]) -> dict[str, 
     return keys | {key: values[rows.used.mask] for key, values in frames.items()}
 
 
+def _scales(rows: _Rows, schema: Schema, positions: np.ndarray) -> tuple[Scale, ...]:
+    """Those that the schema does not declare, from the rows at these positions."""
+    moments = {column: moments_of(rows.columns.features[column][positions]) for column in schema.unscaled}
+    return schema.pooled_scales([{column: found for column, found in moments.items() if found}])
+
+
 def _samples(rows: _Rows, schema: Schema, scales: tuple[Scale, ...]) -> SampleTable:
     columns, used = rows.columns, rows.used.mask
     target, group = columns.y[used], np.nan_to_num(columns.group[used], nan=-1).astype(int)
@@ -189,7 +205,7 @@ def _samples(rows: _Rows, schema: Schema, scales: tuple[Scale, ...]) -> SampleTa
 
 
 def _separate_set(
-    argument: str, client: Any, given: Any, trained: _Rows, schema: Schema, scales: tuple[Scale, ...]
+    argument: str, client: Any, given: Any, trained: _Rows, schema: Schema, scales: tuple[Scale, ...], by_id: Any
 ) -> SampleTable:
     """The samples of a file or frame in `test=` or `validation=`. They belong to `client`, unless a column says."""
     table = load_table(Path(given)) if isinstance(given, (str, os.PathLike)) else Table.of(given)
@@ -200,7 +216,10 @@ def _separate_set(
     if not rows.used.mask.any():
         raise BadInput(f"{argument} has no usable rows. Each needs a value in {' and '.join(rows.columns.roles)}.")
     warn_user(argument, role_columns.left_out_sentences(rows.used.dropped))
-    samples = replace(_samples(rows, schema, scales), index=None, hash=None)
+    ids = ids_in(table.frame, by_id)[rows.used.mask]
+    samples = replace(
+        _samples(rows, schema, scales), index=None, hash=None, id_name=ids, row=rows.used.mask.nonzero()[0]
+    )
     return samples if rows.client is not None else samples.of_client(client)
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from ...core.data.class_values import has_text_labels
+from ...core.errors import BadInput
 from ...core.spec.keywords import keyword_hints
 from ...readers import splits
 from ...readers.report import REPORTS, warn_user
@@ -20,28 +21,16 @@ from ...readers.tables.read_table import load_table
 from ...readers.tables.table import Table
 from ...readers.user_arrays import without_tensors
 from ...stored import earlier_tables
-from .arrays import Arrays, earlier_read_as, put_schema, schema_of
+from ...stored.earlier_frames import GivenTable
+from . import array_store
+from .arrays import Arrays, rows_of
 from .declared_frame import declared_task
 from .declaring import remember_table, schema_call
-from .frame_plan import SPLIT_BY, plan
+from .frame_plan import plan
+from .frame_roles import SPLIT_BY, Request
 from .frame_samples import frame_task
 from .objective import Options
 from .origin import read_from
-
-PLANNED = (
-    "outcome",
-    "favourable",
-    "sensitive",
-    "client",
-    "exclude",
-    "include",
-    "missing",
-    "withhold",
-    "unlabelled",
-    *SPLIT_BY,
-    "test",
-    "validation",
-)
 
 
 @keyword_hints("loss", "metrics", "positive")
@@ -75,11 +64,10 @@ def from_frame(
     Numbers and dates (as days) are standardised. Text and boolean columns are one-hot encoded, or become a single
     feature if they have two values. Rows without a client, time or ID are dropped, those without an outcome reach only
     semi-supervised methods, and those without a group only train. Persons' names and IDs are left out.
-    `task.report` summarises what was done. For regression, many correlated features are also shrunk by a common factor,
-    which keeps the default learning rate stable.
+    `task.report` summarises what was done.
 
-    Unless `test` is a separate frame, the preprocessing statistics include the test rows, which leaks a little
-    information about them.
+    Means, deviations, medians and categories are fitted without the test set, and without a validation set that is
+    given or marked. They include the validation samples that each client draws from its training rows in a run.
 
     With `join`, equal column names become `bank.x0` and `shop.x0`, and rows without an ID are dropped. The IDs 12 and
     12.0 match. So do "007" and "7", or "AB1" and "ab1", with a warning, unless one table has both forms. If an ID
@@ -105,7 +93,7 @@ def from_frame(
             or the fraction to split off. By default the frames or rows that are named as test data, else 0.2.
             Rows keep their client, which the client column or the frame's key names.
         validation: The fraction of each client's samples that is held out (0.2 by default; may be 0), or frames or a
-            mask as for `test`. The preprocessing is fitted without those.
+            mask as for `test`. Rows that are marked as validation data replace a fraction other than 0.
         kind: "classification" or "regression"; for several outcomes "multilabel", "regression" or "other". By default,
             fractional outcomes with over 50 values are regression.
         scale_targets: Train on standardised regression targets; metrics and predictions stay in the outcome's units.
@@ -291,38 +279,23 @@ def from_table(
             remember_table(task, load, choices)
         return made_by(task, "fl.from_frame(frame, ", choices, name)
     choices = {key: value for key, value in choices.items() if key != "schema"}
-    planning = _planning(choices)  # refuses unknown arguments before a large file is read
-    planned = plan(load(), **planning)
-    warn_user(name, filter(None, [planned.report.aloud()]))
-    task, schema = frame_task(planned, name, keep_rows, _options(choices), choices)
-    lost = len(planned.report.clients) > len(task.clients) > 0  # to a test set by time or by ID
-    REPORTS[task.sha256] = replace(planned.report, clients=task.clients) if lost else planned.report
-    put_schema(task, schema)
+    request = Request(**{key: value for key, value in choices.items() if key in Request._fields})
+    # Unknown arguments are refused here, before a large file is read.
+    options = Options(request.kind, **{key: value for key, value in choices.items() if key not in Request._fields})
+    given = GivenTable(name, request, options, load, undivided, earlier, reading or {})
+    try:
+        planned = plan(load(), **request._replace(kind=options.kind)._asdict())
+        report = planned.report
+        warn_user(name, filter(None, [report.aloud()]))
+        task, notes = frame_task(planned.layout, planned.fitted_schema(), name, keep_rows, options)
+    except BadInput:
+        array_store.REFUSED.append(given)
+        raise
+    warn_user(name, (note for note in notes if note not in report.notes))
+    lost = len(report.clients) > len(task.clients) > 0  # to a test set by time or by ID
+    REPORTS[task.sha256] = replace(report, clients=task.clients) if lost else report
+    rows_of(task).table = given
     remember_table(task, load, choices)
-
-    def read_as(read: Callable[[], Table], by_mean: bool = True) -> str:
-        test = splits.TEST_SHARE if choices.get("test") is None else choices["test"]  # no column defined the split
-        if read is earlier and isinstance(test, (str, os.PathLike)):
-            test = earlier_tables.of_file(Path(test), **reading or {}).frame
-        then = choices if read is load else choices | {"test": test}
-        return made_as(read, then, by_mean=by_mean, all_rows=None)
-
-    def made_as(read: Callable[[], Table], then: dict[str, Any], bounds_tails: bool = False, **rules: Any) -> str:
-        planned_then = replace(plan(read(), **_planning(then), as_in_0_9=True), bounds_tails=bounds_tails, **rules)
-        old, its_schema = frame_task(planned_then, name, False, _options(then), then)
-        if schema_of(old) is None:
-            put_schema(old, its_schema)
-        return old.sha256
-
-    by_median = any(column["mean"] == column["median"] for column in schema["columns"] if "mean" in column)
-    for read in filter(None, (load if by_median else None, undivided, earlier)):
-        earlier_read_as(task, partial(read_as, read))
-    if not planned.used.all():
-        earlier_read_as(task, partial(read_as, load, by_mean=False))
-    if planned.kind == "regression":
-        earlier_read_as(task, partial(made_as, load, choices))
-    if planned.differs_from_0_9:
-        earlier_read_as(task, partial(made_as, load, choices, bounds_tails=True))
     return made_by(task, "fl.from_frame(frame, ", choices, name)
 
 
@@ -337,16 +310,6 @@ def _table_of(frame: Any, test: Any = None, as_earlier: bool = False, validation
     found = client_tables.Sources(tables) if as_earlier else client_tables.of_named(kept, test)
     found = found._replace(pooled=found.pooled or len(kept) == 1 < len(tables))
     return found.combined({name: Table.of(each) for name, each in found.train.items()}, **joining)
-
-
-def _planning(choices: Mapping[str, Any]) -> dict[str, Any]:
-    """The choices that `plan` takes."""
-    return {key: choices[key] for key in PLANNED if key in choices} | {"kind": _options(choices).kind}
-
-
-def _options(choices: Mapping[str, Any]) -> Options:
-    """The choices for the loss and the metrics."""
-    return Options(**{key: value for key, value in choices.items() if key not in (*PLANNED, "scale_targets")})
 
 
 def _is_literal(value: Any) -> bool:

@@ -157,10 +157,11 @@ def _categories(task: Arrays, columns: list[Column], protects_clients: bool) -> 
     fewest = min(FEWEST_OWNERS, len(np.unique(owners)) // 2 + 1)
     # Rows that were dropped, or given as a separate set, may have further values.
     has_other_rows = bool(task.used or task.appended or task.validation_samples)
+    unseen = getattr(task.report, "unseen", None)  # so may test rows; only the process that read them knows
     categories, notes = {}, []
     for name, holders in _holders(rows_of(task)["x"][: len(owners)], columns):
         common = [value for value, mask in holders.items() if len(np.unique(owners[mask])) >= fewest]
-        if common and (has_other_rows or len(common) < len(holders)):
+        if common and (has_other_rows or unseen is None or name in unseen or len(common) < len(holders)):
             common = [*dict.fromkeys([*common, OTHER])]
             notes = [f"{OTHER!r} stands for all values that fewer than {fewest} {unit} have."]
         if common:

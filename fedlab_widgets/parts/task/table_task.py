@@ -12,7 +12,7 @@ from ...core.errors import BadInput
 from ...readers import splits
 from ...readers.samples.sample_keys import with_keys
 from ...readers.samples.sample_table import SampleTable
-from ...readers.samples.splitting import Split, Splitting, split
+from ...readers.samples.splitting import Split, Splitting, split, with_named_validation_set
 from ...readers.unlabelled import links
 from . import array_fields, array_store
 from .arrays import Arrays, earlier_read_as, rows_of, task_of
@@ -61,7 +61,8 @@ def table_task(table: SampleTable, arguments: Arguments) -> TableTask:
     """
     by_time, by_id = arguments.splitting.by_time, arguments.splitting.by_id
     keyed = with_keys(table, by_time, by_id)
-    made = _task(keyed, arguments)
+    marked = with_named_validation_set(keyed, arguments.splitting)
+    made = _task(marked, arguments)
 
     def read_as_earlier(**changes: Any) -> None:
         def read() -> str:
@@ -71,6 +72,9 @@ def table_task(table: SampleTable, arguments: Arguments) -> TableTask:
 
         earlier_read_as(made.task, read)
 
+    if marked is not keyed:  # up to 0.9, these samples were trained on
+        unmarked = arguments.splitting_with(validation=0, checks_ids=False)
+        earlier_read_as(made.task, lambda: table_task(table, unmarked).task.sha256)
     if made.split.has_named_test_set:
         read_as_earlier(test=splits.TEST_SHARE)
     if made.split.is_cut_within_classes or keyed.id is not None:
@@ -82,6 +86,7 @@ def with_unlabelled(task: Arrays, x: np.ndarray, linked: dict[str, np.ndarray]) 
     """The task that also holds these unlabelled samples, with their `links`. It splits the others in the same way."""
     rows = {f"unlabelled_{name}": values for name, values in {"x": x, **linked}.items()}
     extended = task.model_copy(update={"sha256": array_store.extended(task.sha256, rows, {})})
+    rows_of(extended).positions = rows_of(task).positions
     earlier_read_as(extended, lambda: task.sha256)
     return extended
 

@@ -144,6 +144,8 @@ def _with_keys(table: SampleTable, corpus: Corpus, origin: np.ndarray, splitting
     column: dict[str, Any] = {name.removesuffix("s"): np.pad(ranks, (0, (~has_key).sum()), constant_values=len(table))}
     if keyed.hash is not None:
         column["hash"] = np.pad(keyed.hash, (0, (~has_key).sum()))
+    if keyed.id_name is not None:
+        column["id_name"] = np.array([*keyed.id_name, *map(corpus.held_out_ids.get, origin[~has_key])], dtype=object)
     return replace(table, **column, notes=keyed.notes)
 
 

@@ -166,10 +166,11 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
 
     REPORTS[task.sha256] = report
     arrays.rows_of(task).positions = {"texts": corpus.positions[tokens.origin]}
-    if None in corpus.values.get("group", ()) and not columns.needs_group:
+    is_marked = task.validation_samples and splits.is_share(validation)   # 0.9 trained on these
+    if is_marked or None in corpus.values.get("group", ()) and not columns.needs_group:
         arrays.earlier_read_as(task, lambda: tokenised_task(
-            texts, tokenizer, columns._replace(needs_group=True), name, keep_rows, test, validation, context, encoding,
-            names, end_token, favourable, scale_targets, **for_labels).sha256)
+            texts, tokenizer, columns._replace(needs_group=True), name, keep_rows, test, 0 if is_marked else validation,
+            context, encoding, names, end_token, favourable, scale_targets, **for_labels).sha256)
     if task.validation_samples:   # no earlier version could make this task
         return task
     if task.kind == "classification" and report.random_test:

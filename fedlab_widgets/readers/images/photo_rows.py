@@ -18,7 +18,7 @@ from ..samples.sample_keys import spelling_notes
 from ..samples.sample_table import SampleTable, declared_order
 from ..tables import role_columns
 from ..tables.frame_columns import gaps_of, values_of
-from ..tables.split_column import split_column
+from ..tables.split_column import split_column, validation_column
 from .photo_table import PhotoTable
 from .pictures import in_folder_order
 
@@ -63,7 +63,7 @@ class PhotoRows:
         self._keys = {
             argument: role_columns.split_values(table, argument, arguments[argument]) for argument in SPLIT_BY
         }
-        self._is_test, split_notes = self._test_column()
+        self._marked, split_notes = self._marked_sets()
 
         named_files = listing.files_of_rows(files)
         used = role_columns.UsedRows(len(named_files))
@@ -103,9 +103,7 @@ class PhotoRows:
         for argument in ("test", "validation"):
             if splits.is_mask(given := self._arguments[argument]):
                 found[argument] = splits.mask_of(given, len(self._table.frame), "a folder, ", argument)[rows]
-        if self._is_test is not None:
-            found["test"] = self._is_test[rows]
-        return found
+        return found | {argument: mask[rows] for argument, mask in self._marked.items() if mask is not None}
 
     def leak_signs(self) -> dict[str, str]:
         """A warning for each of the two arguments that the other columns seem to need."""
@@ -120,14 +118,14 @@ class PhotoRows:
             return self._table.identifiers(self.labels[0]).to_frame()
         return self._table.frame[self.labels]
 
-    def _test_column(self) -> tuple[np.ndarray | None, list[str]]:
-        """Only a table that gives the labels defines the test set, because stored runs have the folders' split."""
+    def _marked_sets(self) -> tuple[dict[str, np.ndarray | None], list[str]]:
+        """Only a table that gives the labels defines the sets, because stored runs have the folders' split."""
         if not self.labels:
-            return None, []
-        validation = self._arguments["validation"]
-        validated = np.asarray(validation) if splits.is_mask(validation) else None
-        taken = (*self.labels, *self._named.values())
-        return split_column(self._table, taken, self._arguments["test"], validated=validated)[1:]
+            return {}, []
+        taken, test = (*self.labels, *self._named.values()), self._arguments["test"]
+        _, validated, notes = validation_column(self._table, taken, test, self._arguments["validation"])
+        _, tested, test_notes = split_column(self._table, taken, test, validated=validated)
+        return {"test": tested, "validation": validated}, [*notes, *test_notes]
 
     def _gaps(self) -> dict[str, np.ndarray]:
         """The rows that lack a value, by the reason for the report."""

@@ -41,18 +41,6 @@ def leak_notes(samples: SampleTable, splitting: Splitting, y: np.ndarray, has_va
     if is_test is None:
         return
     yield from repeated(samples.input, y, is_test)
-    yield from shared_id_notes(samples, splitting)
-
-
-def shared_id_notes(samples: SampleTable, splitting: Splitting) -> Iterator[str]:
-    """A warning if a mask has put some of an ID's samples into the test set."""
-    if samples.is_test is not None and samples.id is not None and splitting.by_id is not True:
-        is_test = samples.is_test[: len(samples.id)]
-        if both := len(np.intersect1d(samples.id[is_test], samples.id[~is_test])):
-            yield (
-                f"{both:,} IDs have samples in both the training set and the given test set, so the test metrics "
-                "are too good; give a test set of other IDs, or pass test=0.2"
-            )
 
 
 def leak_note(sign: str, argument: str, value: Any = True) -> str:

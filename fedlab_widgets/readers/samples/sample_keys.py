@@ -32,7 +32,7 @@ def with_keys(table: SampleTable, by_time: Any, by_id: Any, as_earlier: bool = F
     Args:
         table: The samples.
         by_time: A value for each sample, several as a frame, True for the samples' order, or None or False.
-        by_id: Likewise, where True gives equal inputs one ID.
+        by_id: Likewise, where True gives equal inputs one ID. A table that has no inputs yet marks them by its `id`.
         as_earlier: Whether IDs that look identical stay apart, and those of equal inputs follow their hashes.
     """
     if is_given(by_time) and is_given(by_id):
@@ -49,7 +49,8 @@ def with_keys(table: SampleTable, by_time: Any, by_id: Any, as_earlier: bool = F
         return replace(table, time=_ranks(times))
     if not is_given(by_id):
         return table
-    ids = _checked("split_by_id", hashes(table.input, 0) if by_id is True else by_id, len(table))
+    given = by_id if by_id is not True else hashes(table.input, 0) if table.id is None else table.id
+    ids = _checked("split_by_id", given, len(table))
     for name, column in {} if as_earlier else _text_columns(ids).items():
         spellings = {value: clean(value) if isinstance(value, str) else value for value in column.unique()}
         if any(value != spelling for value, spelling in spellings.items()):
@@ -57,9 +58,15 @@ def with_keys(table: SampleTable, by_time: Any, by_id: Any, as_earlier: bool = F
     table = table.noting(*spelling_notes(ids))
     ranks = _ranks(ids)
     first = np.unique(ranks, return_index=True)[1]
-    names = [" ".join(map(spell, parts)) for parts in ids.iloc[first].itertuples(index=False)]
-    table = replace(table, hash=id_hashes(names)[ranks])
+    names = id_names(ids.iloc[first])
+    table = replace(table, hash=id_hashes([*names])[ranks], id_name=None if by_id is True else names[ranks])
     return replace(table, id=_numbered_by_position(ranks) if by_id is True and not as_earlier else ranks)
+
+
+def id_names(ids: pd.DataFrame) -> np.ndarray:
+    """Each row's ID as one text, or None if a part of it is missing."""
+    names = np.array([" ".join(map(spell, parts)) for parts in ids.itertuples(index=False)], dtype=object)
+    return np.where(ids.isna().any(axis=1), np.array(None), names)
 
 
 def spelling_notes(ids: pd.DataFrame) -> Iterator[str]:

@@ -10,7 +10,8 @@ import numpy as np
 
 from ...core.identifiers import combinations
 
-COLUMNS = ("input", "target", "client", "group", "id", "time", "hash", "is_test", "is_validation", "index", "row")
+SPLIT_COLUMNS = ("id", "id_name", "time", "hash", "is_test", "is_validation")
+COLUMNS = ("input", "target", "client", "group", *SPLIT_COLUMNS, "index", "row")
 
 
 @dataclass(frozen=True, eq=False)
@@ -23,6 +24,7 @@ class SampleTable:
         client: In a test or validation set, it may be None for some samples.
         group: The sensitive attribute, or None for a sample without one.
         id: The rank of each sample's ID, as `with_keys` gives it.
+        id_name: Its ID as text, if the user gave IDs. In a test or validation set, it may be None for some samples.
         time: The rank of each sample's time.
         hash: A number for each sample that depends only on its ID, or else on the sample itself.
         is_test: The test set, if the data define it.
@@ -42,6 +44,7 @@ class SampleTable:
     client: np.ndarray | None = None
     group: np.ndarray | None = None
     id: np.ndarray | None = None
+    id_name: np.ndarray | None = None
     time: np.ndarray | None = None
     hash: np.ndarray | None = None
     is_test: np.ndarray | None = None

@@ -14,6 +14,7 @@ from ...core.errors import BadInput
 from .. import splits
 from ..unlabelled import is_unlabelled
 from . import own_hashes
+from .sample_keys import with_keys
 from .sample_table import SampleTable, gap_note, gaps_in
 
 SHORTEST_BLOCK = 10  # consecutive samples of a class, on average, from which the classes come in blocks
@@ -31,6 +32,7 @@ class Splitting:
         by_id: Likewise `split_by_id`.
         unlabelled: The label of samples that have none.
         follows_blocks: False cuts by time whatever the classes are, as versions up to 0.8 did.
+        checks_ids: False lets the user's sets share IDs, as versions up to 0.9 did.
         by_own_hash: Whether each sample's `hash` decides its set and its client, even without secret noise.
         other_form: How else the reader takes a test set, for an error message.
     """
@@ -41,6 +43,7 @@ class Splitting:
     by_id: Any = None
     unlabelled: Any = None
     follows_blocks: bool = True
+    checks_ids: bool = True
     by_own_hash: bool = False
     other_form: str = ""
 
@@ -96,7 +99,7 @@ def without_gaps(table: SampleTable, splitting: Splitting, needs_group: bool = F
 
 
 def split(table: SampleTable, splitting: Splitting) -> Split:
-    """Apply the arguments to a table. Raises BadInput for an invalid mask, and if no test sample is left."""
+    """Apply the arguments to a table. Raises BadInput for an invalid mask, shared IDs, or an empty test set."""
     table = _with_masks(table, splitting)
     labelled = np.ones(len(table), dtype=bool)
     if table.target is not None:
@@ -111,6 +114,8 @@ def split(table: SampleTable, splitting: Splitting) -> Split:
     if table.is_test is not None:
         spare &= ~table.is_test
     samples, is_cut_within_classes = table.only(used), False
+    if splitting.checks_ids and samples.id_name is not None:
+        _check_ids(samples, validation, splitting)
     has_own_test_set = samples.is_test is not None or isinstance(splitting.test, SampleTable)
     if isinstance(splitting.test, SampleTable):
         samples = _with_separate_test_set(samples, splitting.test)
@@ -119,6 +124,38 @@ def split(table: SampleTable, splitting: Splitting) -> Split:
     elif samples.is_test is None and samples.keys:
         samples, is_cut_within_classes = with_test_set_by_keys(samples, splitting)
     return Split(samples, validation, used, spare, has_named_test_set, is_cut_within_classes, has_own_test_set)
+
+
+def training_mask(table: SampleTable, splitting: Splitting, classes: np.ndarray | None = None) -> np.ndarray:
+    """The rows of a table that will be in neither the test set nor the user's validation set.
+
+    Args:
+        table: The samples, without times and IDs. Their inputs count only if the split keeps equal ones together.
+        splitting: The arguments.
+        classes: Those by which a random test set is stratified.
+    """
+    table = with_keys(table, splitting.by_time, splitting.by_id)
+    parts = split(with_named_validation_set(table, splitting), splitting)
+    count, is_test = int(parts.used.sum()), parts.samples.is_test
+    if is_test is None:
+        is_test = drawn_test_set(count, splitting.test_share, classes, None)
+    trained = parts.used.copy()
+    trained[parts.used] = ~is_test[:count]
+    return trained
+
+
+def with_named_validation_set(table: SampleTable, splitting: Splitting) -> SampleTable:
+    """A client such as "val" is the validation set, unless there is another or it serves as the test set."""
+    if table.client is None or table.is_validation is not None:
+        return table
+    is_test = _with_masks(table, splitting).is_test
+    names = dict.fromkeys(table.client[slice(None) if is_test is None else ~is_test].tolist())
+    marks, notes = splits.marked_as_validation(names, splitting.test, splitting.validation)
+    if not marks:
+        return table
+    is_validation = np.isin(table.client, marks) & (True if is_test is None else ~is_test)
+    has_clients = splitting.test is None or not all(map(splits.is_split, names))
+    return replace(table, is_validation=is_validation, client=table.client if has_clients else None).noting(*notes)
 
 
 def drawn_test_set(count: int, share: float, classes: np.ndarray | None, client: np.ndarray | None) -> np.ndarray:
@@ -169,6 +206,30 @@ def _with_masks(table: SampleTable, splitting: Splitting) -> SampleTable:
     return table
 
 
+def _check_ids(samples: SampleTable, validation: SampleTable | None, splitting: Splitting) -> None:
+    """Raise BadInput if a test or validation set that the user has chosen has IDs of the training samples."""
+    ids = samples.columns["id_name"]
+    is_test = samples.columns.get("is_test", np.zeros(len(ids), dtype=bool))
+    tested = splitting.test.id_name if isinstance(splitting.test, SampleTable) else ids[is_test]
+    validated = None if validation is None else validation.id_name
+    for argument, held_out in (("test", tested), ("validation", validated)):
+        is_separate = samples.has_separate_test_set or isinstance(getattr(splitting, argument), SampleTable)
+        key = own_hashes.plain_id if is_separate else str  # another file may write 7 as 007 or 7.0
+        names = [] if held_out is None else [*filter(None, dict.fromkeys(held_out))]
+        trained = {*map(key, {*ids[~is_test]})} if names else ()
+        if shared := [name for name in names if key(name) in trained]:
+            raise BadInput(
+                f"{len(shared):,} IDs in {_source_of_ids(splitting.by_id)} are in both the training and the {argument} "
+                f"data ({splits.some(shared)}), so the {argument} metrics would be too good. Remove them from one of "
+                "the sets, or pass split_by_id=False to evaluate on known IDs."
+            )
+
+
+def _source_of_ids(by_id: Any) -> str:
+    names = getattr(by_id, "columns", [getattr(by_id, "name", by_id)])
+    return f"column {splits.some(names)}" if all(isinstance(name, str) for name in names) else "split_by_id"
+
+
 def _with_named_test_set(table: SampleTable, splitting: Splitting, used: np.ndarray) -> tuple[SampleTable, bool]:
     """A client such as "test" is the test set, unless there is another."""
     if table.client is None or table.is_test is not None or splitting.test is not None:
@@ -182,7 +243,7 @@ def _with_named_test_set(table: SampleTable, splitting: Splitting, used: np.ndar
 def _with_separate_test_set(samples: SampleTable, test: SampleTable) -> SampleTable:
     joined = SampleTable.joined([replace(samples, client=None), test])
     is_test = np.arange(len(joined)) >= len(samples)
-    own_columns: dict[str, Any] = {name: getattr(samples, name) for name in ("client", "id", "time", "hash")}
+    own_columns: dict[str, Any] = {name: getattr(samples, name) for name in ("client", "id", "id_name", "time", "hash")}
     return replace(joined, **own_columns, is_test=is_test, has_separate_test_set=True)
 
 

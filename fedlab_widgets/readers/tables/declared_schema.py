@@ -241,8 +241,10 @@ class Schema(Spec):
                             "mean": mean, "deviation": deviation})
         columns += [{"name": name, "sort": "text", "features": [f"{name}={value}" for value in values],
                      "held": [*values], "values": [*values]} for name, values in self.categories]
-        return {"columns": columns, "roles": {"outcome": self.outcome, "sensitive": self.sensitive}, "files": [],
-                "declared": True}
+        stored = {"columns": columns, "roles": {"outcome": self.outcome, "sensitive": self.sensitive}, "files": []}
+        if (count := len(self.group_columns)) > 1:   # the user writes each group as "f, black"
+            stored["groups"] = {name: values for name in self.groups if len(values := name.split(", ")) == count}
+        return stored | {"declared": True}
 
 
 class SiteTable:

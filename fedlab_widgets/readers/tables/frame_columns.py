@@ -16,8 +16,6 @@ if TYPE_CHECKING:
     import pandas as pd  # slow to import, and whoever has no file of their own does without
 
 MOST_VALUES = 100   # different texts of a column: each becomes a feature
-MAX_EIGENVALUE = 6.0
-MAX_FEATURE = 16.0   # in regression; from 18 on, one sample in a default batch makes a step of SGD overshoot
 NUMBERS = {"integer", "floating", "mixed-integer-float", "decimal"}
 DATES = {"datetime64", "datetime", "date"}
 REFUSED = {"timedelta64", "timedelta", "time", "complex", "bytes"}
@@ -80,12 +78,24 @@ def kind_of(column: pd.Series) -> Kind:
     if found in REFUSED:
         raise BadInput(f"column {name!r} contains values of type {found}, which are not numbers, text, dates or "
                        "booleans; exclude it, or convert it to numbers first")
-    if found in NUMBERS | DATES:
-        sort = "date" if found in DATES else "number"
-        try:
-            values = numbers(column, sort)
-        except OverflowError:
-            raise BadInput(f"column {name!r} contains integers that are too large to be features; exclude it") from None
+    try:
+        kind = fitted_kind(column, "date" if found in DATES else "number" if found in NUMBERS else "text")
+    except OverflowError:
+        raise BadInput(f"column {name!r} contains integers that are too large to be features; exclude it") from None
+    held = kind.values
+    if len(held) > MOST_VALUES or len(held) == len(column):
+        why = f"at most {MOST_VALUES} can become features" if len(held) > MOST_VALUES else "no value occurs twice"
+        raise BadInput(f"column {name!r} has {len(held):,} distinct text values ({held[0]!r:.40}, …) in "
+                       f"{len(column):,} rows, but {why}; exclude it if it is an ID, a name, a date as text or free "
+                       f"text, or merge its values first. To learn from texts, {advice('texts', 'use fl.from_texts')}")
+    return kind
+
+
+def fitted_kind(column: pd.Series, sort: str) -> Kind:
+    """The features that the values of a column of this sort give."""
+    name = str(column.name)
+    if sort != "text":
+        values = numbers(column, sort)
         gaps = np.isnan(values)
         known = values[~gaps]
         varies = known.size > 0 and known.min() < known.max()
@@ -94,11 +104,6 @@ def kind_of(column: pd.Series) -> Kind:
     held = tuple(sorted({str(v) for v in _different(column)} | ({GAP} if column.hasnans else set())))
     if is_ordered(column):
         held = tuple(value for value in dict.fromkeys((GAP, *map(str, column.cat.categories))) if value in held)
-    if len(held) > MOST_VALUES or len(held) == len(column):
-        why = f"at most {MOST_VALUES} can become features" if len(held) > MOST_VALUES else "no value occurs twice"
-        raise BadInput(f"column {name!r} has {len(held):,} distinct text values ({held[0]!r:.40}, …) in "
-                       f"{len(column):,} rows, but {why}; exclude it if it is an ID, a name, a date as text or free "
-                       f"text, or merge its values first. To learn from texts, {advice('texts', 'use fl.from_texts')}")
     shown = held[1:] if len(held) == 2 else held   # of two the later one says it all
     if len(held) < 2:
         return Kind("text", useless=_empty(column))
@@ -110,25 +115,10 @@ def is_ordered(column: Any) -> bool:
     return bool(getattr(getattr(column, "dtype", None), "ordered", False))
 
 
-def regression_scale(x: np.ndarray) -> float:
-    """A factor for the features x [n, F] under which squared error is stable at the default learning rate.
-
-    Gradient descent diverges once lr times the top eigenvalue of X'X / n exceeds 1, as with many correlated columns.
-    The factor moves in steps, so that rounding differences between machines do not change the task's fingerprint.
-    """
-    x = x[::max(1, len(x) // 5000)].astype(np.float64)
-    vector = np.cos(np.arange(x.shape[1]))
-    for _ in range(30):
-        vector = x.T @ (x @ (vector / (np.linalg.norm(vector) or 1))) / len(x)
-    return float(0.5 ** (np.ceil(np.log2(max(np.linalg.norm(vector) / MAX_EIGENVALUE, 1))) / 2))
-
-
-def learnt_of(column: pd.Series, kind: Kind, by_mean: bool = False,
-              bounded: bool = False) -> LearntTexts | LearntNumbers:
+def learnt_of(column: pd.Series, kind: Kind) -> LearntTexts | LearntNumbers:
     """What is needed to make the same features of other rows, as plain values.
 
-    Unless `by_mean`, a column is centred on its median where outliers move the mean so far that float32 would merge
-    the other values. If `bounded`, the divisor of a long-tailed column is doubled until no value exceeds MAX_FEATURE.
+    A column is centred on its median where outliers move the mean so far that float32 would merge the other values.
     """
     about = {"name": str(column.name), "sort": kind.sort, "features": list(kind.features), "held": list(kind.held)}
     if kind.sort == "text":
@@ -139,11 +129,8 @@ def learnt_of(column: pd.Series, kind: Kind, by_mean: bool = False,
     median, mean = float(np.median(values[~gaps])), float(values.mean())
     low, high = np.quantile(np.unique(values[::1 + len(values) // 10_000]), [0.25, 0.75], method="lower")
     merges = abs(mean - median) > 1e5 * (high - low) > 0
-    deviation, farthest = float(values.std()), np.abs(values - mean).max()
-    while bounded and farthest > MAX_FEATURE * deviation > 0:
-        deviation *= 2
-    return about | {"median": median, "mean": median if merges and not by_mean else mean,
-                    "deviation": deviation, "whole": bool(((values == values.round()) | gaps).all())}
+    return about | {"median": median, "mean": median if merges else mean,
+                    "deviation": float(values.std()), "whole": bool(((values == values.round()) | gaps).all())}
 
 
 def _different(column: pd.Series):
@@ -221,4 +208,4 @@ def _plain(column: pd.Series) -> np.ndarray:
 
 
 def _empty(column: pd.Series) -> str:
-    return "the same value in every row" if column.notna().any() else "no values"
+    return "the same value in every training row" if column.notna().any() else "no values in the training rows"

@@ -26,6 +26,7 @@ class FrameReport(Report):
     notes: tuple[str, ...] = ()
     matches: dict[str, party_tables.Matches] | None = None
     validation_rows: int = 0  # selected by a mask, and not counted in rows_used
+    unseen: tuple[str, ...] = ()  # the columns with categories that only test rows have
 
     def text(self) -> str:
         said = [f"{self.rows_read:,} rows were read and {self.rows_used:,} are used."]
@@ -34,6 +35,7 @@ class FrameReport(Report):
         said += [f"Party {party} has {counts}." for party, counts in (self.matches or {}).items()]
         said += [f"Features from the other columns: {len(self.features):,}."]
         said += [f"Column {name} is not used: {why}." for name, why in self.unused.items()]
+        said += [f"Column {name} has values in the test set that no training row has." for name in self.unseen]
         said += [f"{note[:1].upper()}{note[1:]}." for note in self.notes]
         if self.clients:
             named = ", ".join(

@@ -1,4 +1,4 @@
-"""A column of a table that says which rows are training and test data."""
+"""A column of a table that says which rows are training, validation and test data."""
 
 from __future__ import annotations
 
@@ -50,6 +50,26 @@ def split_column(table: Table, taken: Collection[Any], test: Any,
         if name != client:   # `from_arrays` reports on clients
             doubts += notes
     return None, None, doubts
+
+
+def validation_column(table: Table, taken: Collection[Any], test: Any, validation: Any,
+                      client: Any = None) -> tuple[Any, np.ndarray | None, list[str]]:
+    """Like `split_column`, for the validation set. Its mask is that function's `validated`.
+
+    If `validation`, the reader's argument, is a mask, that is returned without a column.
+    """
+    rows = len(table.frame)
+    if splits.is_mask(validation):
+        return None, splits.mask_of(validation, rows, "a frame, ", "validation"), []
+    is_test = splits.mask_of(test, rows, "a frame, ") if splits.is_mask(test) else None
+    for name, column in table.frame.items():
+        if name in (*taken, table.client) or name != client and not _split_names(name, column)[1]:
+            continue
+        named = column if is_test is None else column.mask(is_test)
+        marks, notes = splits.marked_as_validation(named.dropna().unique(), test, validation)
+        if marks:
+            return name, named.isin(marks).to_numpy(), [f"by column {name!r}, {note}" for note in notes]
+    return None, None, []
 
 
 def _split_names(name: Any, column: pd.Series) -> tuple[pd.Series | None, bool]:

@@ -57,6 +57,7 @@ class Stored(TypedDict):
     columns: list[LearntTexts | LearntNumbers]
     roles: Roles
     files: list[FileForm | FrameForm]
+    groups: NotRequired[dict[str, list[str]]]
     join: NotRequired[Joined]
     declared: NotRequired[bool]
 

@@ -4,6 +4,7 @@ A schema is plain JSON (`stored_schema` defines it):
 
 - `columns`: for each column that makes features, its categories, or its median, mean and deviation.
 - `roles`: the names of the outcome, sensitive and client columns. Several sensitive ones are a list.
+- `groups`: if there are several sensitive columns, their values in each group.
 - `files`: for each form that the training files had, the encoding, delimiter, header, and number and date formats.
 - `declared`: whether it was agreed on instead of learnt from a file, so that no spelling or format is the known one.
 """
@@ -67,10 +68,10 @@ def read(source: str | Path | bytes | pd.DataFrame, schema: Schema) -> pd.DataFr
     return frame
 
 
-def features(frame: pd.DataFrame, schema: Schema) -> np.ndarray:
+def features(frame: pd.DataFrame, schema: Schema, warns: bool = True) -> np.ndarray:
     """The features [rows, F] of a frame, as float32. Its columns may be typed, or text as `read` returns it.
 
-    Warns of categories that training did not have. Raises BadInput for a missing column or an unreadable cell.
+    It `warns` of categories that training did not have. Raises BadInput for a missing column or an unreadable cell.
     """
     columns = schema["columns"]
     found = find_columns(frame.columns, [c["name"] for c in columns])
@@ -80,9 +81,9 @@ def features(frame: pd.DataFrame, schema: Schema) -> np.ndarray:
     rows, width = len(frame), sum(len(c["features"]) for c in columns)
     require_memory(4 * rows * width, f"a table of {rows:,} rows and {width:,} features", "use fewer rows at a time")
     x, loosely = np.empty((rows, width), dtype=np.float32), schema.get("declared", False)
-    made = (values * c["scale"] if "scale" in c else values for c in columns for values in encode(
+    made = (values * c["scale"] if "scale" in c else values for c in columns for values in _encoded(
         frame.iloc[:, found[c["name"]]] if c["sort"] == "text"
-        else converted(frame.iloc[:, found[c["name"]]], c["name"], c["sort"], schema), c, loosely))
+        else converted(frame.iloc[:, found[c["name"]]], c["name"], c["sort"], schema), c, loosely, warns))
     for i, values in enumerate(made):
         x[:, i] = values
     return x
@@ -95,11 +96,14 @@ def role(frame: pd.DataFrame, schema: Schema, which: str, names: Iterable[str]) 
     """
     name = schema["roles"].get(which)
     if isinstance(name, (list, tuple)):   # the groups are combinations
-        known = {value for each in names for value in each.split(", ")}
-        columns = [role(frame, {**schema, "roles": {which: each}}, which, known) for each in name]
+        groups = {tuple(values): group for group, values in schema.get("groups", {}).items()}
+        columns = [role(frame, {**schema, "roles": {which: each}}, which, {values[i] for values in groups})
+                   for i, each in enumerate(name)]
         if None in columns:
             return None
-        frame = combinations(columns).to_frame(name := which)
+        new = combinations(columns)
+        known = [groups.get(values) for values in zip(*columns, strict=True)]
+        frame = new.astype(object).where([group is None for group in known], known).to_frame(name := which)
     if name is None or not (found := find_columns(frame.columns, [name])):
         return None
     find = matcher(names, schema.get("declared", False))
@@ -121,11 +125,11 @@ def incomplete(frame: pd.DataFrame, schema: Schema) -> np.ndarray:
     return gaps
 
 
-def encode(column: pd.Series, learnt: Mapping[str, Any], loosely: bool = False) -> Iterator[np.ndarray]:
+def _encoded(column: pd.Series, learnt: Mapping[str, Any], loosely: bool, warns: bool) -> Iterator[np.ndarray]:
     """The features of a typed column, each [rows]: one-hot categories, or standardised numbers and a missing flag."""
     if learnt["sort"] == "text":
         place = {value: i for i, value in enumerate(learnt["held"])}
-        codes, categories = _categories(column, learnt, loosely)
+        codes, categories = _categories(column, learnt, loosely, warns)
         codes = np.array([place.get(category, -1) for category in categories], dtype=np.int16)[codes]
         yield from (codes == i for i in range(len(place)))
         return
@@ -237,7 +241,8 @@ def _formats(name: str, sort: str, schema: Schema, layout: Mapping[str, Any] | N
         yield [{"sort": sort, "decimal": sign, "missing": missing} for sign in some]
 
 
-def _categories(column: pd.Series, learnt: Mapping[str, Any], loosely: bool) -> tuple[np.ndarray, list[str | None]]:
+def _categories(column: pd.Series, learnt: Mapping[str, Any], loosely: bool,
+                warns: bool) -> tuple[np.ndarray, list[str | None]]:
     """Codes [rows], and the training category of each (None if unknown). The last is that of missing values."""
     known = learnt.get("values", learnt["held"])
     find = matcher(known, loosely)
@@ -248,7 +253,7 @@ def _categories(column: pd.Series, learnt: Mapping[str, Any], loosely: bool) -> 
     found = [find(value) or (gap if _is_gap(value) else other) for value in values]
     new = sorted(spell(v) for v, category in zip(values, found, strict=True) if category is None and not _is_gap(v))
     # Older schemas do not list the first of two categories.
-    if len(new) > ("values" not in learnt and len(known) == 1):
+    if warns and len(new) > ("values" not in learnt and len(known) == 1):
         counted = repr(known[0]) if len(known) > len(learnt["held"]) else "none of the known values"
         warnings.warn(f"column {learnt['name']!r} contains {new[0]!r:.40}, which was not seen in training: such rows "
                       f"count as {counted}", stacklevel=2)

@@ -68,8 +68,8 @@ class Corpus:
 
     A text that was dropped is None. `used` has the role of each column that was read, and `unused` the others.
     `owners` has, by position, what names the client of each text that came in a separate test or validation set.
-    `keys` has the values of "split_by_time" or "split_by_id" for the other texts. Unless `kind` is "classification",
-    the labels are numbers, and `target_names` are those of any columns that hold them.
+    `keys` has the values of "split_by_time" or "split_by_id" for the other texts, and `held_out_ids` the IDs of these.
+    Unless `kind` is "classification", the labels are numbers, and `target_names` are those of their columns.
     """
 
     texts: list[Any]
@@ -83,6 +83,7 @@ class Corpus:
     keys: dict[str, list[Any]] = field(default_factory=dict)
     kind: str = "classification"
     target_names: tuple[str, ...] = ()
+    held_out_ids: dict[int, str | None] = field(default_factory=dict)
     starts: tuple[int, ...] = ()   # of the separate test and validation sets
 
     @property
@@ -103,10 +104,11 @@ class Corpus:
                  for name, mask in (("test", self.test), ("validation", self.validation))}
         masks[argument] = [False] * len(self.texts) + [True] * len(test.texts)
         owners = self.owners | {len(self.texts) + i: owner for i, owner in test.owners.items()}
+        ids = self.held_out_ids | {len(self.texts) + i: name for i, name in test.held_out_ids.items()}
         return Corpus([*self.texts, *test.texts], values, masks["test"],
                       list(dict.fromkeys([*self.notes, *test.notes])), test.used | self.used,
                       list(dict.fromkeys(unused)), masks["validation"], owners, self.keys,
-                      target_names=self.target_names, starts=(*self.starts, len(self.texts)))
+                      target_names=self.target_names, starts=(*self.starts, len(self.texts)), held_out_ids=ids)
 
     def drop(self, places: Iterable[int], why: str) -> None:
         """Leave out texts, and say so."""

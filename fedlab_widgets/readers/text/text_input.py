@@ -13,7 +13,8 @@ from ...core.data.targets import MOST_LABELS, is_continuous
 from ...core.errors import BadInput
 from ...core.identifiers import NUMBER, combinations, identifiers, spell
 from .. import splits
-from ..tables.split_column import split_column
+from ..samples.sample_keys import id_names
+from ..tables.split_column import split_column, validation_column
 from ..tables.table import Table
 from ..unlabelled import is_unlabelled, marker_notes
 from .text_corpus import Cells, ColumnNames, Columns, Corpus, corpus_of, structured
@@ -45,10 +46,9 @@ def read_corpus(texts: Any, columns: Columns, test: Any = None, format: Format =
         corpus.validation = splits.mask_of(validation, len(corpus.texts), "texts, ", "validation").tolist()
     if splits.is_mask(test):
         corpus.test = splits.mask_of(test, len(corpus.texts), "texts, ").tolist()
-    else:
-        _use_split_column(corpus, records, test if records.test is None else True)
+    _use_split_column(corpus, records, test if records.test is None else True, validation)
     if records.test:
-        given = _test_set(records.test, columns_of_test(records.test, columns)[1], columns.client)
+        given = _test_set(records.test, columns_of_test(records.test, columns)[1], columns)
     corpus = corpus.with_test_set(given) if given else corpus
     corpus = corpus.with_test_set(validation_set, "validation") if validation_set else corpus
     if corpus.test and corpus.validation:
@@ -77,7 +77,7 @@ def _read_held_out(argument: str, given: Any, columns: Columns, format: Format) 
     """The corpus in `test=` or `validation=`, and the object and the files that hold its texts."""
     texts, its_columns = columns_of_test(given, columns, argument)
     records = records_of(texts, argument, Reading(format, splits=False))
-    return _test_set(records, its_columns, columns.client, argument), texts, tuple(records.files)
+    return _test_set(records, its_columns, columns, argument), texts, tuple(records.files)
 
 
 def columns_of_test(test: Any, columns: Columns, argument: str = "test") -> tuple[Any, Columns]:
@@ -97,8 +97,11 @@ def columns_of_test(test: Any, columns: Columns, argument: str = "test") -> tupl
     return test[0], columns._replace(client=None)._replace(**dict(zip(listed, test[1:], strict=True)))
 
 
-def _test_set(records: Records, columns: Columns, client: Any, argument: str = "test") -> Corpus:
-    """Held-out texts with their `owners`. They need not have the column that `client` names."""
+def _test_set(records: Records, columns: Columns, trained: Columns, argument: str = "test") -> Corpus:
+    """Held-out texts with their `owners` and IDs. They need not have the client and ID columns of `trained`."""
+    import pandas as pd
+
+    client, by_id = trained.client, trained.split_by_id
     try:
         corpus = corpus_of(records, columns, argument)
     except BadInput as error:
@@ -107,6 +110,10 @@ def _test_set(records: Records, columns: Columns, client: Any, argument: str = "
     if isinstance(client, str) and records.find(client) is not None:
         owners = Cells(records, argument).read("client", client)
     corpus.owners = dict(enumerate(map(_single, owners)))
+    names = [by_id] if isinstance(by_id, str) else by_id if isinstance(by_id, ColumnNames) else ()
+    if names and all(map(records.find, names)):
+        ids = pd.DataFrame({name: Cells(records, argument).read("split_by_id", name) for name in names})
+        corpus.held_out_ids = dict(enumerate(id_names(ids)))
     return corpus
 
 
@@ -121,20 +128,23 @@ def _lacks_labels(test: Records, columns: Columns) -> bool:
     return all(spell(row.get(name)) in (*UNLABELLED, "None", "nan", "") for row in test.rows)
 
 
-def _use_split_column(corpus: Corpus, records: Records, test: Any) -> None:
-    """Take the test set from a column that names the splits, if there is one. It may be that of the clients."""
+def _use_split_column(corpus: Corpus, records: Records, test: Any, validation: Any) -> None:
+    """Take the test and validation sets from any column that names the splits. It may be that of the clients."""
     import pandas as pd
 
     cells = {name: [row.get(name) for row in records.rows] for name in corpus.unused}
     if corpus.values.get("client", records.owners) != records.owners:
         cells["client"] = corpus.values["client"]
     frame = pd.DataFrame({name: [value if isinstance(value, str) else None for value in values]
-                          for name, values in cells.items()})
-    validated = None if corpus.validation is None else np.array(corpus.validation)
-    name, mask, notes = split_column(Table(frame, frame.__getitem__), (), test, "client", validated)
-    corpus.notes += notes
-    if mask is not None:
-        corpus.test, corpus.used[name] = mask.tolist(), corpus.used.get(name, "split")
+                          for name, values in cells.items()}, index=range(len(corpus.texts)))
+    table, test = Table(frame, frame.__getitem__), test if corpus.test is None else np.array(corpus.test)
+    marking, validated, notes = validation_column(table, (), test, validation, "client")
+    testing, tested, test_notes = split_column(table, (), test, "client", validated)
+    corpus.notes += [*notes, *test_notes]
+    corpus.validation = None if validated is None else validated.tolist()
+    corpus.test = corpus.test if tested is None else tested.tolist()
+    for name in {marking, testing} - {None}:
+        corpus.used.setdefault(name, "split")
         corpus.unused = [other for other in corpus.unused if other != name]
         if name == "client" and all(map(splits.is_split, set(frame[name].dropna()))):
             corpus.values.pop(name, None)

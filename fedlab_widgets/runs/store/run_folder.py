@@ -157,6 +157,7 @@ class RunFolder:
             from .data_origin import read_on_demand
 
             read_on_demand(experiment.task, self.path)
+            arrays.STORED_SCHEMAS[experiment.task.sha256] = RunFolder(self.path.absolute()).schema
         return experiment
 
     def about(self) -> About:

@@ -21,7 +21,7 @@ from ...core.user_code.user_objects import UserObject, map_objects
 from ...experiments.experiment import Experiment
 from ...parts.net.base import Net
 from ...parts.net.torch_module import TorchModule
-from ...parts.task.arrays import same_data
+from ...parts.task.arrays import same_data, same_table
 from .external_files import check_unchanged, with_recorded_revisions
 from .named_weights import referenced, references
 from .run_folder import INITIAL, RunFolder
@@ -89,7 +89,8 @@ def supplied(folder: RunFolder, experiment: Experiment, given: Mapping[str, Any]
     for slot, values in waiting.items():
         recorded = getattr(experiment, slot)
         wanted = getattr(recorded, "sha256", recorded)
-        if any(getattr(value, "sha256", value) != wanted and not same_data(value, str(wanted)) for value in values):
+        if any(getattr(value, "sha256", value) != wanted and not same_data(value, str(wanted))
+               and not same_table(value, recorded) for value in values):
             raise BadInput(f"{slot} does not match this run, which used {getattr(recorded, 'title', recorded._title)}; "
                            "pass the original, or omit the argument")
     return experiment

@@ -17,7 +17,8 @@ from ...parts.partition.base import Partition
 from ...parts.partition.natural import Natural
 from ...parts.task.arrays import Arrays
 from ...parts.task.frame import from_table, made_by
-from ...parts.task.frame_plan import personal_columns, plan
+from ...parts.task.frame_plan import plan
+from ...parts.task.frame_roles import personal_columns
 from ...parts.task.interactions import from_interactions
 from ...parts.task.origin import read_from
 from ...readers.features import TEXT_BACKBONE
@@ -294,9 +295,9 @@ class YourFile(w.VBox):
             return f"<p>{html.escape(self.plan)}</p>"
         if self._ranks:
             return f"<p>{html.escape(str(self.plan.report))} Each user is a client.</p>"
-        p, tables, notes = self.plan, [], []
-        said = [p.report.text()]
-        outcome, group, client = self.outcome.label, p.roles["sensitive"], chosen(self.client)
+        p, tables, notes = self.plan.layout.rows, [], []
+        said = [self.plan.report.text()]
+        outcome, group, client = self.outcome.label, self.plan.layout.roles.sensitive, chosen(self.client)
         by_outcome = data_html.means if p.kind == "regression" else data_html.counts
         if client is not None and group is not None and p.kind != "regression":
             tables.append(data_html.counts(p.client, p.group, str(client), str(group)))

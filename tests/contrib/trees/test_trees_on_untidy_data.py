@@ -14,8 +14,6 @@ from torch.nn import functional as F
 
 import fedlab_widgets as fl
 from fedlab_widgets.contrib.trees.quantile_bins import PASSES, PROBES
-from fedlab_widgets.parts.task.arrays import same_data
-from fedlab_widgets.parts.task.frame_plan import Plan
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error:.*(one bin|has grown)"),
               pytest.mark.filterwarnings("ignore:.*unscaled")]
@@ -125,15 +123,6 @@ def test_a_saved_spec_keeps_its_grid_and_its_json():
     assert fields["net"].pop("binning") == "quantiles"
     saved = fl.Experiment.from_json(json.dumps(fields))
     assert saved.changed(rounds=2).net.binning is None and json.loads(saved.to_json()) == fields
-
-
-def test_a_stored_run_finds_a_table_that_was_centred_on_its_mean(monkeypatch):
-    with monkeypatch.context() as patch:
-        patch.setattr(Plan, "__init__", lambda self, *args, init=Plan.__init__, **fields: init(
-            self, *args, **fields | {"by_mean": True}))
-        earlier = table("1e9")[1].sha256
-    task = table("1e9")[1]
-    assert task.sha256 != earlier and same_data(task, earlier)
 
 
 def focal(output, y):

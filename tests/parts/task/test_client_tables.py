@@ -7,8 +7,7 @@ import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.parts.task.arrays import rows_of
-from fedlab_widgets.parts.task.frame import schema_of
+from fedlab_widgets.parts.task.arrays import rows_of, schema_of
 from fedlab_widgets.readers.tables import table_schema
 
 

@@ -72,13 +72,13 @@ def made(case, folder):
 def test_the_rows_of_a_stored_run_come_back(case, tmp_path):
     task, stored = made(case, tmp_path), arrays.Arrays(title="people", sha256=FINGERPRINTS[case])
     assert task.sha256 != stored.sha256
-    assert arrays.has_rows(stored) and arrays.same_data(task, stored.sha256) and not arrays.same_data(task, "0" * 64)
+    assert arrays.has_rows(stored) and not arrays.has_rows(arrays.Arrays(title="people", sha256="0" * 64))
+    assert arrays.same_data(task, stored.sha256) if case == "arrays" else arrays.same_table(task, stored)
 
 
 def test_a_run_continues_on_its_rows_and_a_sweep_mixes_no_others(tmp_path):
     choices = {"outcome": "ill", "sensitive": "sex", "client": "site"}
     old = from_table(lambda: earlier_tables.of_file(SOURCES["merged codes"]), None, choices, "people", False)
-    assert old.sha256 == FINGERPRINTS["merged codes"]
     old = old.model_copy(update={"stratified": False})
     experiment, how = fl.Experiment(task=old, rounds=1), {"seeds": 1, "out": tmp_path / "sweep", "progress": False}
     fl.run(experiment, out=tmp_path / "run", progress=False)

@@ -19,8 +19,8 @@ def people(**columns) -> pd.DataFrame:
 
 
 def features(frame, **how) -> dict[str, list[float]]:
-    """The features of a frame by name."""
-    task = fl.from_frame(frame, **{"outcome": "hired", **how})
+    """The features of a frame by name, if all its rows train."""
+    task = fl.from_frame(frame, **{"outcome": "hired", "test": 0, **how})
     return dict(zip(task.report.features, rows_of(task)["x"].T.tolist(), strict=True))
 
 
@@ -87,8 +87,8 @@ def test_rows_without_a_role_are_left_out_and_counted():
 
 def test_columns_that_say_nothing_are_named():
     report = fl.from_frame(people(a=1, b=None, c="x", d=range(12)), "hired", exclude=("sex", "site")).report
-    same = "the same value in every row"
-    assert report.unused == {"a": same, "b": "no values", "c": same} and report.features == ("d",)
+    same = "the same value in every training row"
+    assert report.unused == {"a": same, "b": "no values in the training rows", "c": same} and report.features == ("d",)
 
 
 @pytest.mark.filterwarnings("ignore:.*row is left out")
@@ -130,9 +130,7 @@ def test_too_few_rows_and_too_many_texts():
     many = pd.DataFrame({"y": [0, 1] * 101, "town": [f"t{i // 2}" for i in range(202)]})
     with pytest.raises(fl.BadInput, match="'town' has 101 distinct text values .* at most 100"):
         fl.from_frame(many, "y")
-    assert fl.from_frame(many[:200], "y").shape == (200, 100)
-    with pytest.raises(fl.BadInput, match="supports 2 to 50; bin numbers"):
-        fl.from_frame(many, "town")
+    assert fl.from_frame(many[:200], "y", test=0).shape == (200, 100)
     with pytest.raises(fl.BadInput, match="must be a pandas DataFrame"):
         fl.from_frame([[1]], "y")
 
@@ -249,7 +247,7 @@ def test_a_run_without_its_rows_still_shows_and_says_how_to_go_on(tmp_path, fram
 
 def test_the_plan_is_what_is_made(frame):
     planned = plan(frame, "hired", sensitive="sex", client="site")
-    assert planned.features().shape == (200, 1) and planned.client.each.tolist() == frame["site"].tolist()
+    assert planned.report.features == ("age",) and planned.layout.rows.client.each.tolist() == frame["site"].tolist()
 
 
 def test_long_ids_stay_apart():

@@ -1,6 +1,4 @@
-"""Default regression copes with long-tailed features, and runs of earlier releases keep their scaling."""
-
-import math
+"""Default regression copes with long-tailed features."""
 
 import numpy as np
 import pandas as pd
@@ -9,8 +7,6 @@ from sklearn.linear_model import LinearRegression
 from sklearn.metrics import r2_score
 
 import fedlab_widgets as fl
-from fedlab_widgets.parts.task.arrays import same_data
-from fedlab_widgets.readers.tables import frame_columns
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 FEATURES = ["income", "rooms"]
@@ -32,17 +28,3 @@ def test_it_comes_close_to_least_squares(net, tmp_path):
     reference = LinearRegression().fit(train[FEATURES], train.price).score(test[FEATURES], test.price)
     assert run.reported["r2"] > reference - 0.1
     assert r2_score(test.price, run.predict(test)) == pytest.approx(run.reported["r2"], abs=1e-4)
-
-
-def test_a_stored_sweep_with_other_features_is_not_continued(tmp_path, monkeypatch):
-    def sweep(seeds):
-        task = fl.from_frame(houses(600, 0), "price")
-        e = fl.Experiment(task=task, local=fl.SGD(lr=0.001), rounds=1)
-        return task, fl.sweep(e, seeds=seeds, out=tmp_path, workers=1)
-
-    with monkeypatch.context() as patch:
-        patch.setattr(frame_columns, "MAX_FEATURE", math.inf)
-        earlier, _ = sweep(1)
-    with pytest.raises(fl.BadInput, match="fl.open_sweep"):
-        sweep(2)
-    assert same_data(fl.from_frame(houses(600, 0), "price"), earlier.sha256)

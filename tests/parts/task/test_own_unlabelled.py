@@ -46,7 +46,8 @@ def _in_a_new_folder(tmp_path, monkeypatch):
 @pytest.mark.parametrize("name", READERS)
 def test_each_client_gets_its_own_and_the_others_are_split_as_without_them(name):
     task, without = READERS[name](EVERY), READERS[name](KNOWN)
-    x = (X - X[KNOWN].mean(0)) / X[KNOWN].std(0) if name == "blank cells" else X
+    trained = X[task.load().index] if name == "blank cells" else None
+    x = (X - trained.mean(0)) / trained.std(0) if name == "blank cells" else X
     seen = received(task)
     for site in range(3):
         assert np.allclose(np.sort(seen[site], 0), np.sort(x[~KNOWN & (site == SITE)], 0), atol=1e-5)

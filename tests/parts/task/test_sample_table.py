@@ -137,16 +137,47 @@ def test_groups_and_clients_follow_their_rows(read, folder):
 
 
 @pytest.mark.parametrize("read", READERS)
-def test_masks_choose_rows_and_an_id_on_both_sides_is_reported(read, folder):
+def test_masks_choose_rows_and_an_id_on_both_sides_is_refused(read, folder, refused):
     test, validation = np.arange(N) % 5 == 0, np.arange(N) % 5 == 1
     task = read(TABLE, "ill", folder, test=test, validation=validation)
     data = task.load()
     assert data.test_y.tolist() == [*TABLE.ill[test]]
     assert data.y[data.is_validation].tolist() == [*TABLE.ill[validation]]
-    for mask, is_leaky in ((test, True), (PERSON < 6, False)):
-        _, said = warnings_of(lambda mask=mask: read(TABLE, "ill", folder, test=mask, split_by_id="patient"))
-        both = len({*PERSON[mask]} & {*PERSON[~mask]})
-        assert any(f"{both} IDs" in text for text in said) == is_leaky
+    both = len({*PERSON[test]} & {*PERSON[~test]})
+    for argument in ("test", "validation"):
+        masks = {argument: test}
+        refused(lambda masks=masks: read(TABLE, "ill", folder, split_by_id="patient", **masks), f"{both} IDs", argument)
+    assert read(TABLE, "ill", folder, split_by_id="patient", test=PERSON < 6, validation=PERSON > 23).validation_samples
+
+
+@pytest.mark.parametrize("read", [from_frame, from_file, from_arrays, from_folder, from_texts])
+@pytest.mark.parametrize("test", [None, PERSON < 6])
+def test_a_client_named_val_is_the_validation_set(read, test, folder):
+    table = TABLE.assign(site=np.select([PERSON < 6, PERSON > 23], ["test", "val"], TABLE.site))
+    task = read(table, "ill", folder, client="site", test=test)
+    data = task.load()
+    assert task.clients == ("east", "north", "west") and data.test_y.tolist() == [*TABLE.ill[PERSON < 6]]
+    assert data.y[data.is_validation].tolist() == [*TABLE.ill[PERSON > 23]]
+    assert read(table, "ill", folder, client="site", test=test, validation=0).clients[2] == "val"
+
+
+@pytest.mark.parametrize("read", [from_folder, from_texts])
+def test_a_column_marks_the_validation_set(read, folder):
+    table = TABLE.assign(part=np.select([PERSON < 6, PERSON > 23], ["test", "dev"], "train"))
+    data = read(table, "ill", folder).load()
+    assert data.test_y.tolist() == [*TABLE.ill[PERSON < 6]]
+    assert data.y[data.is_validation].tolist() == [*TABLE.ill[PERSON > 23]]
+
+
+def test_separate_texts_that_share_ids_are_refused(folder, refused):
+    def read(held_out):
+        texts = TABLE.assign(text=TEXTS)
+        return fl.from_texts(
+            texts[PERSON > 5], "ill", tokenizer=folder / "encoder", split_by_id="patient", test=texts[held_out]
+        )
+
+    refused(lambda: read(PERSON <= 6), "'patient'", "'P6'")
+    assert len(read(PERSON < 6).load().test_y) == 24
 
 
 @pytest.mark.parametrize("read", READERS)
@@ -254,7 +285,7 @@ def with_schema(table, target, folder, group, **arguments):
 @pytest.mark.parametrize("read", [*READERS, with_schema])
 def test_samples_without_a_group_train_and_are_not_tested(read, folder, tmp_path, monkeypatch):
     monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path))
-    table, is_test = TABLE.assign(sex=TABLE.sex.mask(np.arange(N) % 3 == 0)), np.arange(N) % 5 == 0
+    table, is_test = TABLE.assign(sex=TABLE.sex.mask(np.arange(N) % 3 == 0)), PERSON % 5 == 0
     task = read(table, "ill", folder, group="sex", client="site", split_by_id="patient", test=is_test)
     data, tested = task.load(), table[is_test].dropna()
     assert data.group.tolist() == table.sex[~is_test].map({"f": 0, "m": 1}).fillna(-1).tolist()

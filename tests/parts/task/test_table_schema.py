@@ -15,8 +15,7 @@ import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.parts.task.arrays import rows_of
-from fedlab_widgets.parts.task.frame import schema_of
+from fedlab_widgets.parts.task.arrays import rows_of, schema_of
 from fedlab_widgets.readers.tables import stored_schema
 from fedlab_widgets.runs.export import portable_reader
 
@@ -201,4 +200,4 @@ def test_tables_with_the_same_features_keep_their_own_schema(tmp_path):
     assert first == doubled
     run = fl.run(fl.Experiment(task=first, partition=fl.IID(clients=2), rounds=1), out=tmp_path / "run", progress=False)
     stored = stored_schema.parse((run.path / "columns.json").read_bytes())
-    assert stored["columns"][0]["mean"] == frame.age.mean()
+    assert stored["columns"][0]["mean"] == frame.age.iloc[first.load().index].mean()
