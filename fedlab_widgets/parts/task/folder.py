@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
+from copy import copy
 from dataclasses import replace
 from functools import partial
 from itertools import compress
+from operator import attrgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -58,6 +60,7 @@ def from_folder(
     unlabelled: Any = None,
     group: str | None = None,
     table: Any = None,
+    column: Any = None,
     favourable: Any = None,
     split_by_time: Any = None,
     split_by_id: Any = None,
@@ -89,8 +92,9 @@ def from_folder(
         name: Display name of the dataset; by default the folder's name.
         keep_rows: Save a copy of the data in run folders if it is under 50 MB. By default none is saved, but
             `fl.Pretrained` caches its features in your cache folder; False prevents that too.
-        test: A second folder with the same classes, and perhaps clients; {client: folder}; a mask of the table's rows;
-            or the fraction to split off (default 0.2).
+        test: A second folder with the same classes, and perhaps clients; {client: folder}; or the fraction to split
+            off (default 0.2). With a table, also further tables or a mask, as in `from_file`. Their images are looked
+            up in `path`; a second folder may hold its own table.
         validation: The fraction of each client's samples that is held out (may be 0), or samples as for `test`.
         label: The column of `table`, or a list of columns, as for `outcome` in `from_frame`; the label column of
             Parquet files; or "coarse_label" for CIFAR-100. False for unlabelled images, whose folders are then clients;
@@ -99,14 +103,16 @@ def from_folder(
         bits: The bits in use in 16-bit images, 8 to 16. By default, those that the brightest pixel needs.
         unlabelled: The label or folder name of images that have no class, such as -1. They are left out.
         group: The column of `table` with each image's sensitive attribute, or a list of columns to combine.
-        table: A file or data frame with one row per image file, which a column names by its path or its unique name.
-            By default, the only table in the folder.
+        table: A file or data frame with one row per image, or one for each client, as in `from_file`. By default, the
+            tables in the folder, or else in its subfolders. Those named as splits, such as test.csv, are splits.
+        column: The column of `table` with each image's path or name, with or without its suffix. By default, the only
+            one that names images; `task.report` says which.
         favourable: The class that is good to get, which gaps and mitigations need; by default only 1, True or yes.
         split_by_time: As in `from_frame`, with the columns of `table`.
         split_by_id: Likewise, such as the column of the patients.
         scale_targets: As in `from_arrays`.
         **options: `kind`, `loss`, `metrics`, `positive`, `higher_is_better`, `output`, `probabilities`; see
-            `from_datasets`.
+            `from_datasets`. `names`, `encoding` and `sheet` for the tables; see `from_file`.
 
     Returns:
         The task, for `fl.Experiment(task=...)`.
@@ -130,36 +136,19 @@ def from_folder(
     test, validation, split_by_time, split_by_id = map(without_tensors, (test, validation, split_by_time, split_by_id))
     folder = _checked_folder(path)
     reading = ReadOptions(_checked_size(size), colour, _checked_bits(bits), label, client)
-    objective = Options(**options)
     given = {"size": size, "colour": colour, "name": name, "test": test, "label": label, "client": client, "bits": bits}
-    given |= {"validation": validation, "unlabelled": unlabelled, "group": group, "table": table}
+    given |= {"validation": validation, "unlabelled": unlabelled, "group": group, "table": table, "column": column}
     given |= {"favourable": favourable, "split_by_time": split_by_time, "split_by_id": split_by_id}
-    given |= {"scale_targets": scale_targets}
-
-    rows = _rows_of_table(folder, given, objective.kind)
-    objective.kind = rows.kind if rows and rows.labels else objective.kind or "classification"
-    folders = {key: None if rows and splits.is_mask(given[key]) else given[key] for key in SPLITS}
+    given |= {"scale_targets": scale_targets} | {key: options.pop(key, None) for key in ("names", "encoding", "sheet")}
     title = folder.name if name is None else name
     splitting = Splitting(test, validation, split_by_time, split_by_id, unlabelled)
-    arguments = Arguments(title, bool(keep_rows), splitting, objective, favourable, scale_targets)
+    arguments = Arguments(title, bool(keep_rows), splitting, Options(**options), favourable, scale_targets)
+    rows_of_table = partial(_rows_of_table, folder, given | {"kind": arguments.options.kind})
 
-    def read(rows: PhotoRows | None) -> tuple[TableTask, Pictures]:
-        how = replace(reading, client=None, rows=rows.rows) if rows else reading
-        found, validation_set = image_sources.with_test_set(folder, how, folders["test"], folders["validation"]), None
-        if not splits.is_share(folders["validation"]):
-            found, validation_set = image_sources.held_out("validation", validation, found, how)
-            validation_set = _labelled(validation_set, rows, unlabelled)
-        found = _labelled(found, rows, unlabelled)
-        _check_count(found, rows, folder)
-        made = _made(found, validation_set, rows, arguments)
-        _keep_originals(made, found, validation_set)
-        return made, found
-
-    made, found = read(rows)
-    if rows and group is not None:
-        rows_of_0_9 = partial(_rows_of_table, folder, given | {"needs_group": True}, options.get("kind"))
-        earlier_read_as(made.task, lambda: read(rows_of_0_9())[0].task.sha256)
-    if splits.is_share(validation) and not rows:
+    made, found = _read(folder, reading, rows := rows_of_table(), arguments)
+    if rows:
+        earlier_read_as(made.task, lambda: _read(folder, reading, rows_of_table(True), arguments)[0].task.sha256)
+    elif splits.is_share(validation):
 
         def read_as_earlier() -> str:
             earlier = image_sources.with_test_set(folder, reading, test, as_earlier=True)
@@ -175,7 +164,7 @@ def from_folder(
     if rows and not made.task.labels:
         fields["labels"] = tuple(map(str, rows.labels))
     _report(made, found, rows)
-    return read_from(made.task.model_copy(update=fields), folder, *folders.values(), table)
+    return read_from(made.task.model_copy(update=fields), folder, test, validation, table)
 
 
 def _checked_folder(path: str | Path) -> Path:
@@ -205,27 +194,57 @@ def _checked_bits(bits: Any) -> int | None:
     return bits
 
 
-def _rows_of_table(folder: Path, given: Mapping[str, Any], kind: str | None) -> PhotoRows | None:
+def _rows_of_table(folder: Path, given: Mapping[str, Any], as_in_0_9: bool = False) -> PhotoRows | None:
     """None if the arguments ask for no table. Parquet and CIFAR files have label and client columns of their own."""
     named = [key for key in ("label", "group", "client", *SPLIT_BY) if not isinstance(given[key], bool | None)]
-    if given["table"] is None and not named:
-        return None
+    about_table = [key for key in ("table", "column", "names", "encoding", "sheet") if given[key] is not None]
+    if about_table and not named:
+        raise BadInput(f"{about_table[0]} is given, but no column is used; name one as label=, group= or client=")
     if not named:
-        raise BadInput("table is given, but none of its columns is used; name one as label=, group= or client=")
-    from ...readers.images.photo_rows import PhotoRows
-    from ...readers.images.photo_table import PhotoTable, tables_in
-
-    has_parquet = folder.is_file() or any(map(has_images, folder.rglob("*.parquet")))
-    may_be_own_columns = given["table"] is None and {*named} <= {"label", "client"}
-    if may_be_own_columns and (has_parquet or not tables_in(folder) or not image_sources.image_files_in([folder])):
         return None
-    if has_parquet:
-        raise BadInput(f"{named[-1]} and table need image files; for Parquet files, use fl.from_datasets")
-    listing = PhotoTable(given["table"], folder)
-    others = [image_sources.folders_in(key, given[key]) for key in SPLITS if not splits.is_mask(given[key])]
-    if not (files := image_sources.image_files_in([folder, *(each for some in others for each in some)])):
-        raise BadInput(f"{named[-1]} and table need image files; for other formats, use fl.from_arrays")
-    return PhotoRows(listing, files, given, kind)
+    from ...readers.images.photo_rows import PhotoRows
+    from ...readers.images.photo_table import photo_table
+
+    files = _image_files(folder, given)
+    if not about_table and {*named} <= {"label", "client"} and not (files and image_sources.tables_in(folder)):
+        return None
+    if not files:
+        raise BadInput(
+            f"{named[-1]} and table need image files; for Parquet files, use fl.from_datasets, and for other formats "
+            "fl.from_arrays"
+        )
+    return PhotoRows(photo_table(folder, given, as_in_0_9), files, given, as_in_0_9)
+
+
+def _image_files(folder: Path, given: Mapping[str, Any]) -> list[Path]:
+    """Those that a table may name. Beside Parquet files with images, they are only illustrations."""
+    if folder.is_file() or any(map(has_images, folder.rglob("*.parquet"))):
+        return []
+    others = [each for key in SPLITS for each in image_sources.folders_in(key, _folders(given[key]))]
+    return image_sources.image_files_in([folder, *others])
+
+
+def _folders(given: Any) -> Any:
+    """`test=` or `validation=`, or None if it selects rows of tables."""
+    return None if splits.is_mask(given) or image_sources.names_tables(given) else given
+
+
+def _read(
+    folder: Path, reading: ReadOptions, rows: PhotoRows | None, arguments: Arguments
+) -> tuple[TableTask, Pictures]:
+    """Decode the images of all sets, and make their task."""
+    test, validation, unlabelled = attrgetter(*SPLITS, "unlabelled")(arguments.splitting)
+    if rows:
+        reading, test, validation = replace(reading, client=None, rows=rows.rows), _folders(test), _folders(validation)
+    found, validation_set = image_sources.with_test_set(folder, reading, test, validation), None
+    if not splits.is_share(validation):
+        found, validation_set = image_sources.held_out("validation", validation, found, reading)
+        validation_set = _labelled(validation_set, rows, unlabelled)
+    found = _labelled(found, rows, unlabelled)
+    _check_count(found, rows, folder)
+    made = _made(found, validation_set, rows, arguments)
+    _keep_originals(made, found, validation_set)
+    return made, found
 
 
 def _labelled(found: Pictures, rows: PhotoRows | None, unlabelled: Any) -> Pictures:
@@ -266,24 +285,30 @@ def _files(found: Pictures) -> list[Path]:
 
 
 def _made(found: Pictures, validation_set: Pictures | None, rows: PhotoRows | None, arguments: Arguments) -> TableTask:
-    table, splitting = _table(found, rows), arguments.splitting
-    changes: dict[str, Any] = {}
+    table, splitting, options = _table(found, rows), arguments.splitting, copy(arguments.options)
+    options.kind = rows.kind if rows else options.kind or "classification"
     if found.test is not None:
-        changes["test"] = splits.TEST_SHARE  # so that no client's name defines another test set
+        splitting = replace(splitting, test=splits.TEST_SHARE)  # so that no client's name defines another test set
     if validation_set is not None:
-        changes["validation"] = _table(validation_set, rows)
+        splitting = replace(splitting, validation=_table(validation_set, rows))
     if rows:
-        changes |= {key.removeprefix("split_"): values for key, values in rows.split_arguments(_files(found)).items()}
-        test, validation = (changes.get(key, getattr(splitting, key)) for key in SPLITS)
-        is_drawn = splits.is_share(validation) and validation or found.test is None and splits.is_share(test)
-        if is_drawn and not (is_given(splitting.by_time) or is_given(splitting.by_id)):
-            for argument, note in rows.leak_signs().items():
-                if getattr(splitting, key := argument.removeprefix("split_")) is None:
-                    table, changes[key] = table.noting(note), False
+        splitting = replace(splitting, **rows.split_arguments(_files(found)))
+        table, splitting = _with_leak_notes(table, splitting, rows)
     names_own_clients = found.test_client is None or rows is not None and rows.names_clients
     stored_clients = table.client if names_own_clients else found.client
     stored = partial(as_stored, has_groups=table.group is not None, clients=stored_clients)
-    return table_task(table, replace(arguments.splitting_with(**changes), as_stored=stored))
+    return table_task(table, replace(arguments, splitting=splitting, options=options, as_stored=stored))
+
+
+def _with_leak_notes(table: SampleTable, splitting: Splitting, rows: PhotoRows) -> tuple[SampleTable, Splitting]:
+    """If samples are held out at random, note the columns that suggest a split by time or ID, in place of any other."""
+    draws_validation = splits.is_share(splitting.validation) and splitting.validation
+    draws_test = table.is_test is None and splits.is_share(splitting.test)
+    if (draws_validation or draws_test) and not (is_given(splitting.by_time) or is_given(splitting.by_id)):
+        for argument, note in rows.leak_signs().items():
+            if getattr(splitting, key := argument.removeprefix("split_")) is None:
+                table, splitting = table.noting(note), replace(splitting, **dict[str, Any]({key: False}))
+    return table, splitting
 
 
 def _keep_originals(made: TableTask, found: Pictures, validation_set: Pictures | None) -> None:
@@ -301,24 +326,29 @@ def _keep_originals(made: TableTask, found: Pictures, validation_set: Pictures |
 
 def _report(made: TableTask, found: Pictures, rows: PhotoRows | None) -> None:
     """Keep the report, and warn with it if anything was left out or is in doubt."""
-    task, left_out = made.task, dict(found.left_out)
-    tables = [name for name in left_out if "/" not in name and Path(name).suffix.lower() in image_sources.TABLES]
-    if rows:
-        left_out.pop(rows.file_name, None)
-    elif _files(found):
-        left_out |= dict.fromkeys(tables, "a table" + advice("no control", TABLE_ARGUMENTS))
+    task, facts = made.task, [f"Column {rows.column!r} of the table names their files."] if rows else []
+    left_out = _left_out(found, rows)
     others = dict.fromkeys([*(rows.notes if rows else ()), *made.notes])
     notes = [*found.notes, *map(as_sentence, others)]
     samples = made.split.samples
     clients = [*made.names.get("client", ())] or None
-    is_given_set = found.test is not None or made.split.has_named_test_set
-    found = replace(
-        found, left_out=left_out, notes=notes, client=clients, test=samples.is_test if is_given_set else None
-    )
+    test = samples.is_test if made.split.has_own_test_set else None
+    found = replace(found, facts=[*facts, *found.facts], left_out=left_out, notes=notes, client=clients, test=test)
     REPORTS[task.sha256] = report = found.report(made.names["y"])
     warn_user(task.title, [report.text()] if notes or left_out else [])
     for column, names in (("label", made.names["y"]), ("client", task.clients), ("group", task.groups)):
         warn_user(task.title, alike(column, names))
+
+
+def _left_out(found: Pictures, rows: PhotoRows | None) -> dict[str, str]:
+    """The files that are not used, each with the reason. Tables that were read are used."""
+    if rows:
+        read = {Path(each.given).name for each in rows.listing.sources if isinstance(each.given, (str, Path))}
+        return {name: why for name, why in found.left_out.items() if Path(name).name not in read}
+    tables = [name for name in found.left_out if "/" not in name and Path(name).suffix.lower() in image_sources.TABLES]
+    return found.left_out | dict.fromkeys(
+        tables if _files(found) else (), "a table" + advice("no control", TABLE_ARGUMENTS)
+    )
 
 
 def _call(folder: Path, given: Mapping[str, Any], options: Mapping[str, Any]) -> str:

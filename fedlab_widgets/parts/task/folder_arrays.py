@@ -47,7 +47,7 @@ def as_stored(encoded: Encoded, has_groups: bool, clients: Sequence[str] | np.nd
             rows.pop(TEST_CLIENT, None)
         if "client" in rows and "test" in rows and clients is not None and len(clients) == len(rows["test"]):
             codes = {clean(name): code for code, name in enumerate(names["client"])}
-            tested = [codes.get(clean(name), -1) for name in np.asarray(clients)[rows["test"]]]
+            tested = [codes.get(clean(name or ""), -1) for name in np.asarray(clients)[rows["test"]]]
             rows["client"] = rows["client"].copy()
             rows["client"][rows["test"]] = tested
         return rows, names

@@ -151,12 +151,12 @@ def from_frame(
     earlier = None if several else partial(earlier_tables.of_frame, frame)
     joining = {"outcome": outcome, "join": join, "how": how}
     task = from_table(
-        partial(_table_of, frame, test, validation=validation, **joining),
+        partial(client_tables.table_of_frames, frame, test, validation=validation, **joining),
         earlier,
         choices,
         name,
         keep_rows,
-        undivided=partial(_table_of, frame, as_earlier=True),
+        undivided=partial(client_tables.table_of_frames, frame, as_earlier=True),
     )
     task = task.model_copy(update={"text_labels": has_text_labels(task.labels, outcome, frame)})
     return made_by(task, "fl.from_frame(frames, " if several else "fl.from_frame(frame, ", choices | joining, name)
@@ -297,19 +297,6 @@ def from_table(
     rows_of(task).table = given
     remember_table(task, load, choices)
     return made_by(task, "fl.from_frame(frame, ", choices, name)
-
-
-def _table_of(frame: Any, test: Any = None, as_earlier: bool = False, validation: Any = None, **joining: Any) -> Table:
-    if joining.get("join") and not isinstance(frame, (Mapping, list, tuple)):
-        frame = [frame]
-    if not isinstance(frame, (Mapping, list, tuple)) or not frame:
-        return Table.of(frame)
-    named = frame if isinstance(frame, Mapping) else dict(enumerate(frame))
-    tables = client_tables.by_client(list(named), list(named.values()))
-    kept = tables if joining.get("join") else splits.without_validation(tables, validation)
-    found = client_tables.Sources(tables) if as_earlier else client_tables.of_named(kept, test)
-    found = found._replace(pooled=found.pooled or len(kept) == 1 < len(tables))
-    return found.combined({name: Table.of(each) for name, each in found.train.items()}, **joining)
 
 
 def _is_literal(value: Any) -> bool:

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import compress
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
 from ...core.errors import BadInput
 from .. import splits
 from ..held_out_clients import named_sets
+from ..tables import unpack_table
 from .cifar_binary import find_cifar, read_cifar, refuse_pickles
 from .idx_files import is_idx, read_idx
 from .image_files import KINDS
@@ -23,11 +25,40 @@ from .picture_folder import files_in, read_pictures
 from .picture_layout import is_image
 from .pictures import File, Pictures, ReadOptions, name_of
 
-TABLES = {".csv", ".tsv", ".data", ".xls", ".xlsx", ".parquet"}
+TABLES = {*unpack_table.TABLES} - {".txt"}  # which beside images is mostly a licence or a description
+
+
+class Format(NamedTuple):
+    """A format that a folder has: its name, the `ReadOptions` that it takes, its reader, and the files it reports."""
+
+    name: str
+    options: Sequence[str]
+    read: Callable[[], Pictures]
+    files: Sequence[File] = ()
 
 
 def is_readable(path: Path) -> bool:
     return path.is_dir() or path.suffix.lower() == ".parquet" and path.is_file()
+
+
+def is_table(given: Any) -> bool:
+    """Whether it is a data frame or the path of a table, unlike a folder and a Parquet file with images."""
+    if not isinstance(given, (str, Path)):
+        return hasattr(given, "columns")
+    path = Path(given).expanduser()
+    return path.suffix.lower() in unpack_table.ENDINGS and not (is_readable(path) and has_images(path) or path.is_dir())
+
+
+def names_tables(given: Any) -> bool:
+    """Whether `test=` or `validation=` is one or several tables."""
+    return {*map(is_table, splits.entries(given))} == {True}
+
+
+def tables_in(folder: Path) -> list[Path]:
+    """The tables directly in a folder, or else in its subfolders."""
+    levels = (folder.glob(pattern) for pattern in ("[!.~]*", "[!._]*/[!.~]*"))
+    tables = (sorted(file for file in files if file.suffix.lower() in TABLES and is_table(file)) for files in levels)
+    return next(filter(None, tables), [])
 
 
 def folders_in(argument: str, given: Any) -> list[Path]:
@@ -37,8 +68,8 @@ def folders_in(argument: str, given: Any) -> list[Path]:
     paths = splits.entries(given)
     if not paths or not all(isinstance(path, (str, Path)) and is_readable(Path(path).expanduser()) for path in paths):
         raise BadInput(
-            f"{argument} = {str(given)!r:.80} must be a folder of images, a fraction such as 0.2, or a mask of a "
-            "table's rows"
+            f"{argument} = {str(given)!r:.80} must be a folder of images, a fraction such as 0.2, or, if a table "
+            "lists the images, another table or a mask of its rows"
         )
     return [Path(path).expanduser().resolve() for path in paths]
 
@@ -137,51 +168,76 @@ def _read(
     path: Path, options: ReadOptions, strict: bool = True, without: Any = None, validation: Any = None
 ) -> Pictures:
     """Detect the format and read it. strict: refuse options that the format cannot apply. without: the test data."""
-    folder, files = (path, files_in(path)) if path.is_dir() else (path.parent, [(path.name,)])
-    if files and not (splits.is_share(without) and splits.is_share(validation)):
-        kept = splits.training_files([folder.joinpath(*file) for file in files], without, validation)
-        files = [file.relative_to(folder).parts for file in kept]
-
-    def ending(suffix: str) -> list[File]:
-        return [file for file in files if file[-1].lower().endswith(suffix) and folder.joinpath(*file).is_file()]
-
-    def only(format: str, *applicable: Any) -> None:
-        for name, value in vars(options).items():
-            if strict and value is not None and name not in applicable and (name, value) not in applicable:
-                raise BadInput(
-                    f"{name} = {value!r} does not apply to {format}, which {path.name!r} contains. Leave it out."
-                )
-
-    def beside_images(found: Pictures, read: Sequence[File] = ()) -> Pictures:
-        others = {
-            name_of(file): f"{what} beside the files of a dataset"
-            for file in files
-            for what, endings in (("images", KINDS), ("tables", TABLES))
-            if Path(file[-1]).suffix.lower() in endings and file not in read
-        }
-        return replace(found, left_out=found.left_out | others)
-
+    folder, files = _training_files(path, without, validation)
     # Dataset formats come first: their downloads often include a few illustrations.
+    format = _binary_dataset(folder, files, options) or _leaf_dataset(folder, files)
+    format = format or _image_files(path, files, options)
+    if strict:
+        _check_options(format, options, path)
+    found = format.read()
+    return replace(found, left_out=found.left_out | _beside_dataset(files, format.files))
+
+
+def _training_files(path: Path, test: Any, validation: Any) -> tuple[Path, list[File]]:
+    folder, files = (path, files_in(path)) if path.is_dir() else (path.parent, [(path.name,)])
+    if not files or splits.is_share(test) and splits.is_share(validation):
+        return folder, files
+    kept = splits.training_files([folder.joinpath(*file) for file in files], test, validation)
+    return folder, [file.relative_to(folder).parts for file in kept]
+
+
+def _binary_dataset(folder: Path, files: Sequence[File], options: ReadOptions) -> Format | None:
     if cifar := find_cifar(folder, files):
-        only("CIFAR files", "label")
-        return beside_images(read_cifar(*cifar, options.label))
+        return Format("CIFAR files", ["label"], partial(read_cifar, *cifar, options.label))
     if idx := [file for file in files if is_idx(file[-1]) and folder.joinpath(*file).is_file()]:
-        only("idx files")
-        return beside_images(read_idx(folder, idx))
-    if parquet := [file for file in ending(".parquet") if has_images(folder.joinpath(*file))]:
-        return beside_images(read_parquet(folder, parquet, options), parquet)
+        return Format("idx files", [], partial(read_idx, folder, idx))
+    if parquet := [file for file in _ending_in(".parquet", folder, files) if has_images(folder.joinpath(*file))]:
+        return Format("Parquet files", [*vars(options)], partial(read_parquet, folder, parquet, options), parquet)
     refuse_pickles(folder, files)
-    suffixes, json_files = {Path(file[-1]).suffix.lower() for file in files}, ending(".json")
-    if suffixes & KINDS and not any(is_leaf(folder.joinpath(*file)) for file in json_files):
-        only("image files", "size", "colour", "bits", "rows", ("label", False) if options.rows is None else "label")
-        return read_pictures(folder, files, options)
-    if json_files and (not suffixes & TABLES or any(is_leaf(folder.joinpath(*file)) for file in json_files)):
-        only("LEAF's JSON files")
-        return beside_images(read_leaf(folder, json_files))
-    if suffixes & TABLES:
+    return None
+
+
+def _leaf_dataset(folder: Path, files: Sequence[File]) -> Format | None:
+    """JSON files on their own are taken for LEAF's, whose reader then says what they lack."""
+    json_files = _ending_in(".json", folder, files)
+    are_alone = json_files and (KINDS | TABLES).isdisjoint(map(_suffix, files))
+    if are_alone or any(is_leaf(folder.joinpath(*file)) for file in json_files):
+        return Format("LEAF's JSON files", [], partial(read_leaf, folder, json_files))
+    return None
+
+
+def _image_files(path: Path, files: Sequence[File], options: ReadOptions) -> Format:
+    if any(map(is_image, files)):
+        labels = ["label"] if options.rows is not None or options.label is False else []
+        taken = ["size", "colour", "bits", "rows", *labels]
+        return Format("image files", taken, partial(read_pictures, path, files, options), files)
+    if not TABLES.isdisjoint(map(_suffix, files)):
         raise BadInput(f"path = {path.name!r} contains tables, but no images. Use fl.from_file(path, outcome).")
     raise BadInput(
         f"path = {path.name!r} contains no images; give a folder with one subfolder per class, as in "
         "cats/1.png, or with idx, binary CIFAR, image Parquet or LEAF files. Unpack archives first, and use "
         "fl.from_arrays for other formats"
     )
+
+
+def _check_options(format: Format, options: ReadOptions, path: Path) -> None:
+    for name, value in vars(options).items():
+        if value is not None and name not in format.options:
+            raise BadInput(
+                f"{name} = {value!r} does not apply to {format.name}, which {path.name!r} contains. Leave it out."
+            )
+
+
+def _beside_dataset(files: Sequence[File], read: Sequence[File]) -> dict[str, str]:
+    """The reason for each image and table that is not among the files that were read."""
+    kinds = dict.fromkeys(KINDS, "images") | dict.fromkeys(TABLES, "tables")
+    others = (file for file in sorted({*files} - {*read}) if _suffix(file) in kinds)
+    return {name_of(file): f"{kinds[_suffix(file)]} beside the files of a dataset" for file in others}
+
+
+def _ending_in(suffix: str, folder: Path, files: Sequence[File]) -> list[File]:
+    return [file for file in files if _suffix(file) == suffix and folder.joinpath(*file).is_file()]
+
+
+def _suffix(file: File) -> str:
+    return Path(file[-1]).suffix.lower()

@@ -12,13 +12,16 @@ import numpy as np
 import pandas as pd
 
 from ...core.errors import BadInput
+from ...core.identifiers import clean
 from .. import splits
 from ..samples.leaks import column_signs
 from ..samples.sample_keys import spelling_notes
 from ..samples.sample_table import SampleTable, declared_order
 from ..tables import role_columns
 from ..tables.frame_columns import gaps_of, values_of
-from ..tables.split_column import split_column, validation_column
+from ..tables.split_column import split_column
+from .file_column import file_column
+from .image_sources import names_tables
 from .photo_table import PhotoTable
 from .pictures import in_folder_order
 
@@ -29,54 +32,46 @@ class PhotoRows:
     """The rows of a table that have an image and a value in each used column but the group's. Raises BadInput.
 
     Args:
-        listing: The table.
-        files: The images that it may name.
-        arguments: `label`, `group`, `client`, `split_by_time`, `split_by_id`, `test` and `validation`, as far as
-            `from_folder` was given them. With `needs_group`, rows without a group are left out, as in 0.9.
-        kind: The kind of task, if the user has stated it.
+        listing: The tables.
+        files: The images that they may name.
+        arguments: Those of `from_folder`, as far as it was given them.
+        as_in_0_9: Whether to choose the rows of that version's runs, which all had a group.
 
     Attributes:
         rows: The row of each image that is used.
+        column: The name of the column that names the images.
         labels: The columns with the targets; none if the folders are the classes.
-        kind: The kind of task, unless the values of one label column are still to decide it.
+        kind: The kind of task.
         notes: What the user must be told.
-        file_name: That of the table, unless it is a frame.
-        names_clients: Whether a column gives the clients.
+        names_clients: Whether a column or several tables give the clients.
     """
 
     def __init__(
-        self, listing: PhotoTable, files: Sequence[Path], arguments: Mapping[str, Any], kind: str | None
+        self, listing: PhotoTable, files: Sequence[Path], arguments: Mapping[str, Any], as_in_0_9: bool = False
     ) -> None:
-        arguments = defaultdict(lambda: None, arguments)
-        table, label = listing.table, arguments["label"]
-        self._table, self._arguments = table, arguments
-        self.file_name = listing.path.name if listing.path else ""
-        self.names_clients = arguments["client"] is not None
-        self.labels = role_columns.target_columns(table, "label", None if label is False else label)
-        self.kind = role_columns.kind_of_targets(table.frame[self.labels], "label", kind) if self.labels else kind
-        self._named = {
-            role: find(table, role, arguments[role])
-            for role, find in (("group", role_columns.group_column), ("client", role_columns.column_named))
-            if arguments[role] is not None
-        }
-        self._cells = {role: np.array(listing.cells(name), dtype=object) for role, name in self._named.items()}
-        self._keys = {
-            argument: role_columns.split_values(table, argument, arguments[argument]) for argument in SPLIT_BY
-        }
-        self._marked, split_notes = self._marked_sets()
+        self.listing, self._table = listing, (table := listing.table)
+        self._arguments = arguments = defaultdict(lambda: None, arguments)
+        label = None if arguments["label"] is False else arguments["label"]
+        self.labels = role_columns.target_columns(table, "label", label)
+        self.kind = arguments["kind"] or "classification"
+        if self.labels:
+            targets = table.frame[self.labels]
+            self.kind = role_columns.kind_of_targets(targets, "label", arguments["kind"], arguments["unlabelled"])
+        self._named = self._roles()
+        self.names_clients = "client" in self._named
+        self._cells = {role: self._names_in(role) for role in self._named}
+        self._keys = {key: role_columns.split_values(table, key, arguments[key]) for key in SPLIT_BY}
+        self._keys = {key: values for key, values in self._keys.items() if isinstance(values, pd.DataFrame)}
+        self._sets, split_notes = self._held_out_rows()
 
-        named_files = listing.files_of_rows(files)
-        used = role_columns.UsedRows(len(named_files))
-        used.drop(np.array([file is None for file in named_files]), "no image has its name, or several have")
-        for reason, gaps in self._gaps().items():
-            used.drop(gaps, reason)
-        used.drop(self._repetitions(named_files, used.mask), "it repeats an earlier row")
-        self.rows = {file: row for row, file in enumerate(named_files) if file and used.mask[row]}
+        named = file_column(listing, files, arguments["column"], (*self.labels, *self._named.values()), as_in_0_9)
+        used = self._used_rows(named.files, needs_group=as_in_0_9)
+        self.column = named.name
+        self.rows = {file: row for row, file in enumerate(named.files) if file and used.mask[row]}
         self.notes = [*role_columns.left_out_sentences(used.dropped), *table.notes, *split_notes]
-        if isinstance(ids := self._keys["split_by_id"], pd.DataFrame):
-            self.notes += spelling_notes(ids[used.mask])
-        if not self.rows:
-            raise BadInput(f"no row of the table can be used. {' '.join(self.notes)} Fill these cells")
+        if "split_by_id" in self._keys:
+            self.notes += spelling_notes(self._keys["split_by_id"][used.mask])
+        self._check_sets(used.mask)
 
     def filled(self, samples: SampleTable, files: Sequence[Path]) -> SampleTable:
         """The samples of these files with their rows' values."""
@@ -95,15 +90,10 @@ class PhotoRows:
         return replace(samples, **columns, order=known | order)
 
     def split_arguments(self, files: Sequence[Path]) -> dict[str, Any]:
-        """Those of the four that hold a value for each row, with the values of these files."""
-        rows, found = self._rows_of(files), dict[str, Any]()
-        for argument, values in self._keys.items():
-            if isinstance(values, pd.DataFrame):
-                found[argument] = values.iloc[rows]
-        for argument in ("test", "validation"):
-            if splits.is_mask(given := self._arguments[argument]):
-                found[argument] = splits.mask_of(given, len(self._table.frame), "a folder, ", argument)[rows]
-        return found | {argument: mask[rows] for argument, mask in self._marked.items() if mask is not None}
+        """The fields of `Splitting` that hold a value for each row, with the values of these files."""
+        rows = self._rows_of(files)
+        keys = {key.removeprefix("split_"): values.iloc[rows] for key, values in self._keys.items()}
+        return keys | {split: mask[rows] for split, mask in self._sets.items()}
 
     def leak_signs(self) -> dict[str, str]:
         """A warning for each of the two arguments that the other columns seem to need."""
@@ -118,36 +108,75 @@ class PhotoRows:
             return self._table.identifiers(self.labels[0]).to_frame()
         return self._table.frame[self.labels]
 
-    def _marked_sets(self) -> tuple[dict[str, np.ndarray | None], list[str]]:
-        """Only a table that gives the labels defines the sets, because stored runs have the folders' split."""
-        if not self.labels:
-            return {}, []
-        taken, test = (*self.labels, *self._named.values()), self._arguments["test"]
-        _, validated, notes = validation_column(self._table, taken, test, self._arguments["validation"])
-        _, tested, test_notes = split_column(self._table, taken, test, validated=validated)
-        return {"test": tested, "validation": validated}, [*notes, *test_notes]
+    def _roles(self) -> dict[str, Any]:
+        """The columns of the groups and the clients, if there are any."""
+        group, client = self._arguments["group"], self._arguments["client"]
+        named = {"group": role_columns.group_column(self._table, "group", group), "client": self._table.client}
+        if client is not None:
+            named["client"] = role_columns.column_named(self._table, "client", client)
+        return {role: name for role, name in named.items() if name is not None}
 
-    def _gaps(self) -> dict[str, np.ndarray]:
-        """The rows that lack a value, by the reason for the report."""
-        gaps = {f"no value in {name} (the label column)": gaps_of(column) for name, column in self._targets().items()}
-        for role, cells in self._cells.items():
-            if role != "group" or self._arguments["needs_group"] or not any(cells):
-                gaps[f"no value in {self._named[role]} (the {role} column)"] = cells == ""
-        for argument, values in self._keys.items():
-            if isinstance(values, pd.DataFrame):
-                gaps[f"no value for {argument}"] = values.isna().any(axis=1).to_numpy()
-        return gaps
+    def _names_in(self, role: str) -> np.ndarray:
+        """Each row's group or client, or "". A held-out table's own name gives the client of rows that have none."""
+        column = self._table.identifiers(self._named[role])
+        names = np.array(["" if pd.isna(cell) is True else clean(str(cell)) for cell in column], dtype=object)
+        for source in self.listing.sources:
+            if role == "client" and source.split and source.client is not None:
+                names[source.rows[names[source.rows] == ""]] = str(source.client)
+        return names
+
+    def _held_out_rows(self) -> tuple[dict[str, np.ndarray], list[str]]:
+        """The masks of the test and validation rows, unless they are drawn or given by folders, and notes."""
+        sets, training_rows = {}, int(self.listing.rows_of("").sum())
+        for split in ("test", "validation"):
+            if splits.is_mask(given := self._arguments[split]):
+                mask = splits.mask_of(given, training_rows, "a folder, a table, ", split)
+                sets[split] = np.pad(mask, (0, len(self._table.frame) - training_rows))
+            elif (mask := self.listing.rows_of(split)).any() and (splits.is_share(given) or names_tables(given)):
+                sets[split] = mask
+        if not self.labels:  # stored runs then have the folders' split
+            return sets, []
+        taken, test = (*self.labels, *self._named.values()), sets.get("test", self._arguments["test"])
+        _, marked, notes = split_column(self._table, taken, test, validated=sets.get("validation"))
+        return sets if marked is None else sets | {"test": marked}, notes
+
+    def _used_rows(self, files: Sequence[Path | None], needs_group: bool) -> role_columns.UsedRows:
+        used = role_columns.UsedRows(len(files))
+        used.drop(np.array([file is None for file in files]), "no image has its name, or several have")
+        for name, column in self._targets().items():
+            used.drop(gaps_of(column), f"no value in {name} (the label column)")
+        for role, names in self._cells.items():
+            is_needed = self.listing.rows_of("") if role == "client" else needs_group or not any(names)
+            used.drop((names == "") & is_needed, f"no value in {self._named[role]} (the {role} column)")
+        for key, values in self._keys.items():
+            used.drop(values.isna().any(axis=1).to_numpy(), f"no value for {key}")
+        used.drop(self._repetitions(files, used.mask), "it repeats an earlier row")
+        return used
 
     def _repetitions(self, files: Sequence[Path | None], used: np.ndarray) -> np.ndarray:
-        """The mask of the rows whose image an earlier row has. Raises BadInput if their values differ."""
-        keys = [values for values in self._keys.values() if isinstance(values, pd.DataFrame)]
-        frames = [pd.DataFrame({"file": files, **self._cells}), self._targets(), *keys]
+        """The mask of the rows whose image an earlier row has. Raises BadInput if their values or sets differ."""
+        sets = {split: self.listing.rows_of(split) & mask for split, mask in self._sets.items()}
+        frames = [pd.DataFrame({"file": files, **self._cells, **sets}), self._targets(), *self._keys.values()]
         values = pd.concat([frame.reset_index(drop=True) for frame in frames], axis=1, ignore_index=True)[used]
         is_repeated = values.duplicated(0)
         if len(conflicts := values[0][is_repeated & ~values.duplicated()].unique()):
             raise BadInput(
-                f"the table has several rows with different values for {len(conflicts):,} images "
+                f"{len(conflicts):,} images have several rows with different values, or in different tables "
                 f"({splits.some(file.name for file in conflicts)}); give each image one row, and for several labels "
                 "one column of 0 and 1 each"
             )
         return is_repeated.reindex(range(len(files)), fill_value=False).to_numpy()
+
+    def _check_sets(self, used: np.ndarray) -> None:
+        """A test table that was only found, such as a competition's without labels, is done without."""
+        if not (used & self.listing.rows_of("")).any():
+            raise BadInput(f"no row of the table can be used. {' '.join(self.notes)} Fill these cells")
+        for split in [split for split, mask in self._sets.items() if not (mask & used).any()]:
+            if names_tables(self._arguments[split]):
+                raise BadInput(
+                    f"{split} has no usable row. {' '.join(self.notes)} Give a table with the training table's columns, "
+                    f"whose images are in path, or leave {split} out"
+                )
+            if self.listing.rows_of(split).any():
+                del self._sets[split]
+                self.notes.append(f"The {split} table has no usable row, so it is not the {split} set.")

@@ -1,87 +1,114 @@
-"""A table with one row per image file, and the file that each row names."""
+"""Finds the tables that list a folder's images, and stacks them. They are read as `from_file` reads them."""
 
 from __future__ import annotations
 
-import os
-import unicodedata
-from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
-import pandas as pd
+import numpy as np
 
+from ...core.advice import advising
 from ...core.errors import BadInput
-from ...core.identifiers import clean
-from ..splits import some
+from .. import splits
+from ..held_out_clients import named_sets
+from ..tables import client_tables
 from ..tables.read_table import load_table
 from ..tables.table import Table
+from .image_sources import folders_in, is_table, names_tables, tables_in
 
-ENDINGS = (".csv", ".tsv", ".xls", ".xlsx", ".parquet")
-
-
-def tables_in(folder: Path) -> list[Path]:
-    """The tables that lie directly in a folder."""
-    return sorted(file for file in folder.glob("[!.~]*") if file.suffix.lower() in ENDINGS)
-
-
-class PhotoTable:
-    """A file or data frame; by default the only table in the images' folder. Raises BadInput."""
-
-    def __init__(self, given: Any, folder: Path) -> None:
-        if given is None:
-            found = tables_in(folder)
-            if len(found) != 1:
-                raise BadInput(
-                    f"a column of a table is named, but {folder.name!r} contains {len(found)} tables; give the one "
-                    "with the images' file names as table="
-                )
-            given = found[0]
-        if not isinstance(given, (str, Path, pd.DataFrame)):
-            raise BadInput(f"table = {given!r:.60} must be the path of a table, or a data frame")
-        self.path = None if isinstance(given, pd.DataFrame) else Path(given).expanduser()
-        self.table = load_table(self.path) if self.path else Table.of(given)
-        self.columns = [*self.table.frame.columns]
-
-    def files_of_rows(self, files: Sequence[Path]) -> list[Path | None]:
-        """The file that each row names, by the column that names the most. A name that several share names none."""
-        spellings = [_spellings(file) for file in files]
-        uses = Counter(name for names in spellings for name in names)
-        by_name = {
-            name: file for file, names in zip(files, spellings, strict=True) for name in names if uses[name] == 1
-        }
-        matches = {column: _matches(self.cells(column), by_name) for column in self.columns}
-        counts = {column: len({*found} - {None}) for column, found in matches.items()}
-        if not any(counts.values()):
-            example = "/".join(files[0].parts[-2:])
-            raise BadInput(
-                f"no column of the table names an image; give each row its image's path, such as {example!r}, or a "
-                "name that only one image has"
-            )
-        best = [column for column in counts if counts[column] == max(counts.values())]
-        if any(matches[column] != matches[best[0]] for column in best):
-            raise BadInput(f"the table's columns {some(best)} could each name the images; keep only the right one")
-        return matches[best[0]]
-
-    def cells(self, column: Any) -> list[str]:
-        """A column's values as text, with "" for a missing one."""
-        return ["" if pd.isna(cell) is True else clean(str(cell)) for cell in self.table.identifiers(column)]
+READING = ("names", "encoding", "sheet")
+WITHOUT_JOIN = {  # which `from_folder` lacks
+    "join": "Merge the tables into one file, or leave that table out",
+    "columns": "rename the columns, or leave that table out",
+}
 
 
-def _matches(cells: Sequence[str], by_name: Mapping[str, Path]) -> list[Path | None]:
-    """Folders that all cells begin with may be those of another machine, so they need not match."""
-    paths = [unicodedata.normalize("NFC", cell).replace("\\", "/").removeprefix("./").split("/") for cell in cells]
-    shared = os.path.commonprefix([steps[:-1] for steps in paths if steps != [""]])
-    attempts = [[by_name.get("/".join(steps[first:])) for steps in paths] for first in range(len(shared) + 1)]
-    return max(attempts, key=lambda files: sum(file is not None for file in files))
+class Source(NamedTuple):
+    """One of the stacked tables: its rows, its file or frame, its client, and "test" or "validation" if held out."""
+
+    rows: np.ndarray
+    given: Any
+    client: Any = None
+    split: str = ""
 
 
-def _spellings(file: Path) -> list[str]:
-    """The endings of a file's path, longest first, with and without its suffix.
+class PhotoTable(NamedTuple):
+    """The rows of the training tables, followed by those of any test and validation tables."""
 
-    >>> _spellings(Path("cats/1.png"))
-    ['cats/1.png', '1.png', 'cats/1', '1']
-    """
-    steps = unicodedata.normalize("NFC", file.as_posix()).split("/")
-    endings = ["/".join(steps[first:]) for first in range(len(steps))]
-    return [*endings, *(ending.rpartition(".")[0] for ending in endings)]
+    table: Table
+    sources: Sequence[Source]
+
+    def rows_of(self, split: str) -> np.ndarray:
+        """The mask of the rows of the "test" or "validation" tables, or with "" of the training tables."""
+        mask = np.zeros(len(self.table.frame), dtype=bool)
+        for source in self.sources:
+            mask[source.rows] = source.split == split
+        return mask
+
+
+@advising(WITHOUT_JOIN)
+def photo_table(folder: Path, arguments: Mapping[str, Any], as_in_0_9: bool = False) -> PhotoTable:
+    """Read the tables for the arguments of `from_folder`. Version 0.9 ignored those in held-out folders."""
+    reading = {key: arguments[key] for key in READING if arguments.get(key) is not None}
+    table, sources = _training(folder, arguments, reading)
+    clients = [source.client for source in sources if source.client]
+    tables, notes = {"training": table}, [*table.notes]
+    for split, client, given in _held_out(table, arguments, clients, as_in_0_9):
+        more = load_table(given, **reading) if isinstance(given, (str, Path)) else Table.of(given)
+        sources.append(
+            Source(sum(len(each.rows) for each in sources) + np.arange(len(more.frame)), given, client, split)
+        )
+        tables[f"{split} table {len(tables)}"] = more
+        notes += (f"{split}: {note}" for note in more.notes)
+    if len(tables) > 1:
+        whole = client_tables.joined(tables)
+        table = replace(whole, frame=whole.frame.drop(columns=whole.client), client=table.client, notes=tuple(notes))
+    return PhotoTable(table, sources)
+
+
+def _training(folder: Path, arguments: Mapping[str, Any], reading: Mapping[str, Any]) -> tuple[Table, list[Source]]:
+    test, validation = arguments.get("test"), arguments.get("validation")
+    given = _named_tables(folder, arguments.get("table"), test, validation)
+    if isinstance(given, (str, Path)):
+        table, named = load_table(given, **reading), {"": given}
+    elif all(isinstance(each, (str, Path)) for each in splits.entries(given)):
+        files = client_tables.sources_of(given, test, validation=validation)
+        table = client_tables.load_tables(files, {"outcome": arguments.get("label")}, **reading)
+        named = {client: path for client, (path, _) in files.train.items()}
+    else:
+        table, named = client_tables.table_of_frames(given, test, validation=validation), {}
+    if table.client is None:
+        return table, [Source(np.arange(len(table.frame)), [*named.values()][0] if len(named) == 1 else None)]
+    rows = table.frame.groupby(table.client, observed=True).indices
+    return table, [Source(rows[client], named.get(client), client) for client in rows]
+
+
+def _named_tables(folder: Path, given: Any, test: Any, validation: Any) -> Any:
+    """What `table=` names, with a folder's tables in its place. By default, those of the images' folder."""
+    if given is not None and not (isinstance(given, (str, Path)) and client_tables.is_several(given)):
+        if not all(isinstance(each, (str, Path)) or is_table(each) for each in splits.entries(given)):
+            raise BadInput(f"table = {given!r:.60} must be a file or data frame, or one for each client")
+        return given
+    place = folder if given is None else Path(given).expanduser()
+    if not (found := splits.without_test(splits.without_test(tables_in(place), test), validation)):
+        raise BadInput(f"{place.name!r} contains no training table; give the one with the file names as table=")
+    split = {path: splits.split_in(path.relative_to(place).with_suffix("").as_posix())[0] for path in found}
+    if "train" in split.values():  # beside it, a table such as sample_submission.csv is no client
+        found = [path for path in found if split[path]]
+    return found[0] if len(found) == 1 else found
+
+
+def _held_out(
+    table: Table, arguments: Mapping[str, Any], clients: Sequence[str], as_in_0_9: bool
+) -> Iterator[tuple[str, Any, Any]]:
+    """Each held-out table after its split and its client."""
+    for split, default in (("test", table.tests or None), ("validation", None)):
+        given = default if splits.is_share(arguments.get(split)) else arguments[split]
+        if splits.is_share(given) or splits.is_mask(given):
+            continue
+        if not names_tables(given):
+            given = [] if as_in_0_9 else [path for folder in folders_in(split, given) for path in tables_in(folder)]
+        for client, each in named_sets(given if isinstance(given, Mapping) else splits.entries(given), clients):
+            yield split, client, each

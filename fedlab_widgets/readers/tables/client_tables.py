@@ -182,6 +182,21 @@ def load_tables(given: Sources, joining: Mapping[str, Any] | None = None, **how:
     return given._replace(test=tests).combined(tables, **joining or {})
 
 
+def table_of_frames(frame: Any, test: Any = None, as_earlier: bool = False, validation: Any = None,
+                    **joining: Any) -> Table:
+    """The table of one frame, or of several as a list or by name. The arguments are as in `from_frame`."""
+    if joining.get("join") and not isinstance(frame, (Mapping, list, tuple)):
+        frame = [frame]
+    if not isinstance(frame, (Mapping, list, tuple)) or not frame:
+        return Table.of(frame)
+    named = frame if isinstance(frame, Mapping) else dict(enumerate(frame))
+    tables = by_client(list(named), list(named.values()))
+    kept = tables if joining.get("join") else splits.without_validation(tables, validation)
+    found = Sources(tables) if as_earlier else of_named(kept, test)
+    found = found._replace(pooled=found.pooled or len(kept) == 1 < len(tables))
+    return found.combined({name: Table.of(each) for name, each in found.train.items()}, **joining)
+
+
 def _refuse_parties(tables: Mapping[str, Table], outcome: Any) -> None:
     """Raise BadInput if a table without labels has the IDs of one with labels: stacking them would drop it."""
     labelled = [client for client, table in tables.items() if outcome is not None

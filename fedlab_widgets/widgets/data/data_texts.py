@@ -29,6 +29,10 @@ WORDS = {
         "The texts to classify. A pretrained model turns each into features, and the clients train a head on these.",
         "review, or doctor's note.",
         "To use the other columns instead, set Task to Classification."),
+    "file column": Word(
+        "The column with the path or name of each row's image. It is found automatically unless several could be meant.",
+        "image_id, with ISIC_0027419 for ISIC_0027419.jpg.",
+        "Check below how many images have a row."),
     "pretrained model": Word(
         "The Hugging Face name or the folder of the model that turns texts into features. The default reads English.",
         "sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2, for other languages.",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import html
 import warnings
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -15,9 +16,9 @@ from ...core.errors import BadInput
 from ...parts.task.arrays import Arrays
 from ...parts.task.folder import from_folder
 from ...readers.images.image_files import KINDS
-from ...readers.images.image_sources import image_files_in
+from ...readers.images.image_sources import TABLES, image_files_in, tables_in
 from ...readers.images.photo_rows import PhotoRows
-from ...readers.images.photo_table import ENDINGS, PhotoTable, tables_in
+from ...readers.images.photo_table import PhotoTable, photo_table
 from ...readers.images.picture_folder import files_in
 from ...readers.images.pictures import FolderReport
 from ...readers.report import as_sentence
@@ -32,7 +33,7 @@ from .guess_columns import outcomes
 def has_photos(path: Path) -> bool:
     """Whether a folder holds mostly images, and not tables with a few illustrations."""
     suffixes = [Path(file[-1]).suffix.lower() for file in files_in(path)] if path.is_dir() else []
-    return 2 * sum(suffix in KINDS for suffix in suffixes) >= len(suffixes) > 3 * sum(s in ENDINGS for s in suffixes)
+    return 2 * sum(suffix in KINDS for suffix in suffixes) >= len(suffixes) > 3 * sum(s in TABLES for s in suffixes)
 
 
 class PhotoFolder:
@@ -40,28 +41,34 @@ class PhotoFolder:
 
     def __init__(self, path: Path, on_edit: Callable[[], None]) -> None:
         self.path = path
-        self._table = PhotoTable(None, path) if len(tables_in(path)) == 1 else None
         self._plain: Arrays | None = None
+        self._table: PhotoTable | None = None
         try:
             self._plain = self._read({})
         except BadInput:
-            if self._table is None:  # else the folders need not name classes
+            if not tables_in(path):  # else the folders need not name classes
                 raise
+            self._table = photo_table(path, {})
+        with suppress(BadInput):  # class folders need no table
+            self._table = self._table or photo_table(path, {})
         self._files = image_files_in([path.resolve()]) if self._table else []
         wide = {"width": "auto"}
         self.target, self.split = choice("Target", wide), choice("Test split", wide)
         self.sensitive, self.client = choice("Sensitive attribute", wide), choice("Client column", wide)
-        columns = self._table.columns if self._table else []
+        per_table = self._table and self._table.table.client
+        columns = [name for name in self._table.table.frame if name != per_table] if self._table else []
+        self.column = choice("File column", wide)
+        offer(self.column, columns, None, none=True, called="automatic")
         offer(self.target, columns, None, none=True, called="folder names")
         offer(self.sensitive, columns, None, none=True)
         self.intersect = choice("Intersect with", wide)
         offer(self.intersect, columns, None, none=True)
-        offer(self.client, columns, None, none=True)
+        offer(self.client, columns, None, none=True, called="one per table" if per_table else "none")
         offer_splits(self.split, columns)
         self.favourable = choice("Favourable label", wide)
         self._offer_labels()
         self.target.observe(self._offer_labels, "value")
-        named = {"target": self.target, "favourable label": self.favourable}
+        named = {"file column": self.column, "target": self.target, "favourable label": self.favourable}
         named |= {"sensitive attribute": self.sensitive, "intersect with": self.intersect, "client": self.client}
         self.rows: list[w.Widget] = []
         for name, control in (named | {"test split": self.split}).items() if columns else ():
@@ -94,7 +101,8 @@ class PhotoFolder:
         columns = {"label": chosen(self.target), "group": group, "client": chosen(self.client)}
         if group is not None:
             columns["favourable"] = chosen(self.favourable)
-        return {argument: name for argument, name in columns.items() if name is not None} | dict(self.split.value)
+        choices = {argument: name for argument, name in columns.items() if name is not None} | dict(self.split.value)
+        return choices | {"column": column} if choices and (column := chosen(self.column)) is not None else choices
 
     def _about_folders(self) -> list[str]:
         if (task := self._plain) is None:
@@ -102,20 +110,20 @@ class PhotoFolder:
         report = task.report
         assert isinstance(report, FolderReport)
         sentences = [f"{task.shape[0]:,} images.", _classes(task.labels), *report.notes]
-        if unread := [f"{name} ({why})" for name, why in report.left_out.items() if Path(name).suffix not in ENDINGS]:
+        if unread := [f"{name} ({why})" for name, why in report.left_out.items() if Path(name).suffix not in TABLES]:
             sentences.append(f"Left out: {some(unread)}.")
         return sentences
 
     def _about_rows(self) -> list[str]:
         """No image is decoded for it."""
         assert self._table is not None
-        rows = PhotoRows(self._table, self._files, self._choices, None)
-        sentences = [f"{len(rows.rows):,} of {len(self._files):,} images have a usable row."]
+        rows = PhotoRows(self._table, self._files, self._choices)
+        sentences = [f"{len(rows.rows):,} of {len(self._files):,} images have a usable row, by column {rows.column!r}."]
         if rows.kind == "regression":
             sentences.append("The target is a number.")
         elif rows.labels:
-            cells = self._table.cells(rows.labels[0])
-            sentences.append(_classes(sorted({cells[row] for row in rows.rows.values()})))
+            labels = self._table.table.identifiers(rows.labels[0]).iloc[[*rows.rows.values()]]
+            sentences.append(_classes(sorted(map(str, labels.unique()))))
         else:
             sentences.append(_classes(self._plain.labels if self._plain else ()))
         signs = [] if self.split.value else rows.leak_signs().values()

@@ -44,3 +44,74 @@ def test_copies_of_an_image_keep_their_own_files(tmp_path):
     for label in "ab":
         save(tmp_path / label, [ord(label)] * 6, range(6))
     assert sorted(np.concatenate(image_paths(fl.from_folder(tmp_path)))) == sorted(map(str, tmp_path.glob("*/*")))
+
+
+def sets_of(task):
+    """The rows of `TABLE` that are trained on, in a given validation set, and tested. Their labels are checked."""
+    data = task.load()
+    rows, tested = np.array(rows_in(data.x)), rows_in(data.test_x)
+    assert [*data.y, *data.test_y] == [*TABLE.ill[[*rows, *tested]]]
+    validated = np.zeros(len(rows), bool) if data.is_validation is None else data.is_validation.numpy()
+    return [*rows[~validated]], [*rows[validated]], tested
+
+
+SETS = [*ROW[:24]], [*ROW[24:30]], [*ROW[30:]]
+
+
+def test_held_out_tables_may_be_files_of_any_form_or_frames(scans, tmp_path):
+    (tmp_path / "a.csv").write_text("Scans of Zürich\n\n" + TABLE[:24].to_csv(sep=";", index=False), "cp1252")
+    TABLE[30:][["ill", "scan"]].to_parquet(tmp_path / "b.parquet", index=False)
+    tables = {"table": tmp_path / "a.csv", "validation": TABLE[24:30], "test": tmp_path / "b.parquet"}
+    task = fl.from_folder(scans, label="ill", **tables)
+    assert sets_of(task) == SETS and "'scan'" in task.report.text()
+
+
+@pytest.mark.parametrize("places", [("train", "val", "test"), ("photos", "more", "others")])
+def test_each_held_out_folder_may_have_its_own_table_and_its_own_numbering(places, tmp_path):
+    for place, rows in zip(places, SETS, strict=True):
+        folder = save(tmp_path / place, rows, range(len(rows)))
+        TABLE.iloc[rows].assign(scan=range(len(rows))).to_csv(folder / "labels.csv", index=False)
+    train, validation, test = (tmp_path / place for place in places)
+    assert sets_of(fl.from_folder(train, label="ill", validation=validation, test=test)) == SETS
+    tables = {"validation": validation / "labels.csv", "test": test / "labels.csv", "table": train / "labels.csv"}
+    assert sets_of(fl.from_folder(tmp_path, label="ill", **tables)) == SETS
+
+
+def test_each_hospital_has_a_table_for_each_split(tmp_path):
+    for site, rows in {"east": ROW[:20], "west": ROW[20:]}.items():
+        save(tmp_path / site, rows, range(20))
+        table = TABLE.iloc[rows].assign(scan=range(20))
+        table[:15].to_csv(tmp_path / f"{site}_train.csv", index=False)
+        table[15:].to_csv(tmp_path / f"{site}_test.csv", index=False)
+    task = fl.from_folder(tmp_path, label="ill")
+    data, (trained, _, tested) = task.load(), sets_of(task)
+    assert task.clients == ("east", "west") and tested == [*ROW[ROW % 20 >= 15]]
+    assert [*data.client, *data.test_client] == [row // 20 for row in (*trained, *tested)]
+
+
+def test_a_competitions_unlabelled_test_table_and_its_submission_are_not_used(tmp_path, refused):
+    save(tmp_path / "train_images", ROW[:30])
+    save(tmp_path / "test_images", ROW[30:], range(10))
+    TABLE[:30].to_csv(tmp_path / "train.csv", index=False)
+    TABLE[:10][["scan"]].to_csv(tmp_path / "test.csv", index=False)
+    TABLE[:10].assign(ill=0).to_csv(tmp_path / "sample_submission.csv", index=False)
+    trained, _, tested = sets_of(fl.from_folder(tmp_path, label="ill"))
+    assert sorted(trained + tested) == [*ROW[:30]] and len(tested) == 6
+    refused(lambda: fl.from_folder(tmp_path, label="ill", test=tmp_path / "test.csv"), "test", "ill")
+
+
+def test_an_image_in_two_sets_is_refused(scans, refused):
+    refused(lambda: fl.from_folder(scans, table=TABLE, test=TABLE[38:], label="ill"), "38.png")
+
+
+@pytest.mark.parametrize("number", ["Unnamed: 0", "no"])
+@pytest.mark.parametrize("suffix", ["", ".png"])
+def test_a_row_number_never_wins_against_a_column_that_names_files(scans, number, suffix, refused):
+    table = TABLE[20:].assign(scan=[f"{row}{suffix}" for row in (*ROW[20:-1], 99)], **{number: range(20)})
+    refused(lambda: fl.from_folder(scans, table=table, label="ill"), "'scan'", repr(number), "column=")
+    assert sets_of(fl.from_folder(scans, table=table, label="ill", column="scan", test=0))[0] == [*ROW[20:-1]]
+
+
+def test_file_names_win_against_an_index_that_matches_no_more(scans):
+    table = TABLE[::-1].assign(scan=[f"{row}.png" for row in ROW[::-1]], **{"Unnamed: 0": ROW})
+    assert sets_of(fl.from_folder(scans, table=table, label="ill", test=0))[0] == [*ROW[::-1]]

@@ -33,6 +33,7 @@ ON_SCREEN: Wordings = {
     "columns": "rename the columns, or leave that table out",
     "images": "Photos need one subfolder for each class.",
     "label": "add one table with their file names and classes to the folder, and choose its column under Target",
+    "column": "choose the right one under File column",
     "unlabelled": "if it does, delete those rows from the file",
     "no control": "",
     "bins": "choose a column with fewer values",
