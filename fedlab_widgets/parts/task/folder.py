@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from copy import copy
 from dataclasses import replace
 from functools import partial
@@ -75,7 +75,7 @@ def from_folder(
 
     Otherwise there is one subfolder per class, as in `cats/1.png`. With one more level, as in `hospital A/cats/1.png`,
     the upper folders are the clients. Folders with names such as `train` and `test` (or `val`), at any level, define
-    the split; otherwise a fifth of the images becomes the test set.
+    the split, and `val` beside `test` is the validation set. Otherwise a fifth of the images becomes the test set.
 
     Also reads idx files (MNIST, Fashion-MNIST, EMNIST), the binary versions of CIFAR-10 and CIFAR-100, Parquet files
     with images, and LEAF's JSON files for FEMNIST, Shakespeare and its synthetic dataset.
@@ -143,18 +143,11 @@ def from_folder(
     title = folder.name if name is None else name
     splitting = Splitting(test, validation, split_by_time, split_by_id, unlabelled)
     arguments = Arguments(title, bool(keep_rows), splitting, Options(**options), favourable, scale_targets)
-    rows_of_table = partial(_rows_of_table, folder, given | {"kind": arguments.options.kind})
-
-    made, found = _read(folder, reading, rows := rows_of_table(), arguments)
-    if rows:
-        earlier_read_as(made.task, lambda: _read(folder, reading, rows_of_table(True), arguments)[0].task.sha256)
-    elif splits.is_share(validation):
-
-        def read_as_earlier() -> str:
-            earlier = image_sources.with_test_set(folder, reading, test, as_earlier=True)
-            return _made(earlier, None, None, arguments.splitting_with(test=splits.TEST_SHARE)).task.sha256
-
-        earlier_read_as(made.task, read_as_earlier)
+    asked = given | {"kind": arguments.options.kind}
+    rows = _rows_of_table(folder, asked)
+    made, found = _read(folder, reading, rows, arguments)
+    for read in _earlier_readings(folder, reading, asked, arguments, rows):
+        earlier_read_as(made.task, read)
 
     fields = {
         "image_bits": found.bits or 0,
@@ -247,6 +240,27 @@ def _read(
     return made, found
 
 
+def _earlier_readings(
+    folder: Path, reading: ReadOptions, given: Mapping[str, Any], arguments: Arguments, rows: PhotoRows | None
+) -> list[Callable[[], str]]:
+    """How earlier versions read the same arguments, so that their runs find their samples."""
+    is_drawn = splits.is_share(given["validation"])
+    if is_drawn:  # they trained on the samples that are marked as validation
+        given, arguments = {**given, "validation": 0}, arguments.splitting_with(validation=0)
+
+    def as_in_0_9(**changes: Any) -> str:
+        rows_then = _rows_of_table(folder, {**given, **changes}, as_in_0_9=True)
+        return _read(folder, reading, rows_then, arguments)[0].task.sha256
+
+    def as_in_0_5() -> str:
+        found = image_sources.with_test_set(folder, reading, given["test"], as_earlier=True)
+        return _made(found, None, None, arguments.splitting_with(test=splits.TEST_SHARE)).task.sha256
+
+    if rows and rows.kind == "regression" and given["kind"] is None:  # numbers such as ages were classes
+        return [as_in_0_9, partial(as_in_0_9, kind="classification")]
+    return [as_in_0_9, as_in_0_5] if is_drawn and not rows else [as_in_0_9]
+
+
 def _labelled(found: Pictures, rows: PhotoRows | None, unlabelled: Any) -> Pictures:
     labels = _table(found, rows).target
     if labels is None or (used := ~is_unlabelled(labels, unlabelled)).all():
@@ -293,11 +307,27 @@ def _made(found: Pictures, validation_set: Pictures | None, rows: PhotoRows | No
         splitting = replace(splitting, validation=_table(validation_set, rows))
     if rows:
         splitting = replace(splitting, **rows.split_arguments(_files(found)))
+    table, splitting = _with_folders_sets(table, splitting, found)
+    if rows:
         table, splitting = _with_leak_notes(table, splitting, rows)
     names_own_clients = found.test_client is None or rows is not None and rows.names_clients
     stored_clients = table.client if names_own_clients else found.client
     stored = partial(as_stored, has_groups=table.group is not None, clients=stored_clients)
     return table_task(table, replace(arguments, splitting=splitting, options=options, as_stored=stored))
+
+
+def _with_folders_sets(table: SampleTable, splitting: Splitting, found: Pictures) -> tuple[SampleTable, Splitting]:
+    """Apply the sets that folders and files define, as far as the arguments and a table leave them open."""
+    if found.test is None or not splits.is_share(splitting.test):
+        return table, splitting
+    if splits.is_mask(splitting.validation):
+        is_test = found.test & ~splitting.validation  # without a test folder, the validation folder was taken for it
+        return replace(table, is_test=is_test if is_test.any() else None), splitting
+    if found.validation is None or not found.validation.any():
+        return table, splitting
+    if splits.is_share(splitting.validation) and splitting.validation:
+        return table, replace(splitting, validation=found.validation)
+    return table.noting(f"{found.validation.sum():,} validation images are used for training"), splitting
 
 
 def _with_leak_notes(table: SampleTable, splitting: Splitting, rows: PhotoRows) -> tuple[SampleTable, Splitting]:
@@ -328,6 +358,8 @@ def _report(made: TableTask, found: Pictures, rows: PhotoRows | None) -> None:
     """Keep the report, and warn with it if anything was left out or is in doubt."""
     task, facts = made.task, [f"Column {rows.column!r} of the table names their files."] if rows else []
     left_out = _left_out(found, rows)
+    if task.validation_samples:
+        facts.append(f"The validation set has {task.validation_samples:,} samples.")
     others = dict.fromkeys([*(rows.notes if rows else ()), *made.notes])
     notes = [*found.notes, *map(as_sentence, others)]
     samples = made.split.samples
@@ -346,23 +378,22 @@ def _left_out(found: Pictures, rows: PhotoRows | None) -> dict[str, str]:
         read = {Path(each.given).name for each in rows.listing.sources if isinstance(each.given, (str, Path))}
         return {name: why for name, why in found.left_out.items() if Path(name).name not in read}
     tables = [name for name in found.left_out if "/" not in name and Path(name).suffix.lower() in image_sources.TABLES]
-    return found.left_out | dict.fromkeys(
-        tables if _files(found) else (), "a table" + advice("no control", TABLE_ARGUMENTS)
-    )
+    why = "a table" + advice("no control", TABLE_ARGUMENTS)
+    return found.left_out | dict.fromkeys(tables, why) if _files(found) else found.left_out
 
 
 def _call(folder: Path, given: Mapping[str, Any], options: Mapping[str, Any]) -> str:
     """The call as the spec shows it: a folder by its name alone, and other objects as variables."""
-    arguments = [repr(folder.name)]
-    for key, value in given.items():
-        if value is None or key == "validation" and splits.is_share(value) and value == Splitting.validation:
-            continue
-        is_names = isinstance(value, list) and len(value) < 100 and all(isinstance(name, str) for name in value)
-        if key in (*SPLITS, "table") and not splits.is_share(value):
-            arguments.append(f"{key}={repr(Path(value).name) if isinstance(value, (str, Path)) else key}")
-        elif key in SPLIT_BY and not (isinstance(value, (str, bool)) or is_names):
-            arguments.append(f"{key}={key}")
-        else:
-            arguments.append(f"{key}={value!r}")
+    given = {key: value for key, value in given.items() if value is not None}
+    if splits.is_share(given.get("validation")) and given.get("validation") == Splitting.validation:
+        del given["validation"]
+    arguments = [f"{key}={_written(key, value)}" for key, value in given.items()]
     arguments += [f"{key}={value!r}" if key == "kind" else f"{key}={key}" for key, value in options.items()]
-    return f"fl.from_folder({', '.join(arguments)})"
+    return f"fl.from_folder({', '.join([repr(folder.name), *arguments])})"
+
+
+def _written(argument: str, value: Any) -> str:
+    if argument in (*SPLITS, "table") and not splits.is_share(value):
+        return repr(Path(value).name) if isinstance(value, (str, Path)) else argument
+    is_names = isinstance(value, list) and len(value) < 100 and all(isinstance(name, str) for name in value)
+    return argument if argument in SPLIT_BY and not (isinstance(value, (str, bool)) or is_names) else repr(value)

@@ -18,7 +18,7 @@ from pathlib import Path
 import numpy as np
 
 from ...core.errors import BadInput
-from ..splits import held_out, split_of
+from ..splits import split_of
 from .pictures import File, Pictures, check_room, name_of
 
 NAME = re.compile(r"(?P<prefix>.*?)[-_.]?(?P<kind>images|labels)[-_.]idx\d[-_.]ubyte( ?\(\d+\))?(\.gz)?", re.I)
@@ -38,11 +38,10 @@ def read_idx(folder: Path, files: Sequence[File]) -> Pictures:
                        "dataset.")
     check_room(folder, sum(shape[0] for shape in shapes), (1, *shapes[0][1:]), "use a smaller dataset")
     x, y = (np.concatenate([_values(pair[i]) for pair in pairs.values()]) for i in (0, 1))
-    test = np.repeat([split == held_out(pairs) for split in pairs], [shape[0] for shape in shapes])
+    splits = np.repeat([*pairs], [shape[0] for shape in shapes]).tolist()
     return Pictures(np.ascontiguousarray((x.swapaxes(1, 2) if transposed else x)[:, None]), y.astype(str).tolist(),
-                    test=test if test.any() else None,
-                    notes=["The validation images are used for training."] * ({"test", "validation"} <= set(pairs)),
-                    facts=["EMNIST stores its images transposed; they were turned upright."] * transposed)
+                    facts=["EMNIST stores its images transposed; they were turned upright."] * transposed
+                    ).in_splits(splits)
 
 
 def _pairs(folder: Path, files: Sequence[File]) -> tuple[dict[str, tuple[Path, Path]], bool]:

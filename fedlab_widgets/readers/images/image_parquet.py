@@ -9,12 +9,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import numpy as np
-
 from ...core.errors import BadInput
 from ...core.machine import memory
 from ...core.text import size
-from ..splits import held_out, some, split_of
+from ..splits import some, split_of
 from .picture_pixels import decode
 from .pictures import File, Pictures, ReadOptions, name_of
 
@@ -67,14 +65,10 @@ def read_parquet(folder: Path, files: Sequence[File], options: ReadOptions) -> P
     decoded = decode(folder, images, options)
     left_out |= {f"{name_of(samples[i][3])} row {samples[i][4]}": why for i, why in decoded.failed.items()}
     labels, clients, splits = ([str(samples[i][field]) for i in decoded.used] for field in range(3))
-    test, notes = np.array(splits, dtype=str) == held_out(splits), decoded.notes
-    if unused:
-        notes.append(f"Columns that are not used: {some(unused)}.")
-    if "test" in splits and "validation" in splits:
-        notes.append(f"{splits.count('validation'):,} validation images are used for training.")
-    return Pictures(decoded.x, labels, clients if options.client else None, test if test.any() else None,
-                    decoded.facts, notes, left_out, tuple(classes | dict.fromkeys(labels)) if classes else (),
-                    decoded.bits, photos=decoded.photos)
+    notes = [*decoded.notes, f"Columns that are not used: {some(unused)}."] if unused else decoded.notes
+    return Pictures(decoded.x, labels, clients if options.client else None, None, decoded.facts, notes, left_out,
+                    tuple(classes | dict.fromkeys(labels)) if classes else (), decoded.bits,
+                    photos=decoded.photos).in_splits(splits)
 
 
 def read_table(path: Path, label: Any, client: str | None) -> ImageTable:

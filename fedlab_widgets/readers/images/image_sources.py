@@ -150,6 +150,7 @@ def selected(found: Pictures, used: np.ndarray) -> Pictures:
         photos=[*compress(found.photos, used)],
         client=None if found.client is None else [*compress(found.client, used)],
         test=found.test[used] if found.test is not None and found.test[used].any() else None,
+        validation=None if found.validation is None else found.validation[used],
         test_client=None if found.test_client is None else found.test_client[used],
     )
 

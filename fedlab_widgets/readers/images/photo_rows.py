@@ -174,7 +174,7 @@ class PhotoRows:
         for split in [split for split, mask in self._sets.items() if not (mask & used).any()]:
             if names_tables(self._arguments[split]):
                 raise BadInput(
-                    f"{split} has no usable row. {' '.join(self.notes)} Give a table with the training table's columns, "
+                    f"{split} has no usable row. {' '.join(self.notes)} Give a table like the training table, "
                     f"whose images are in path, or leave {split} out"
                 )
             if self.listing.rows_of(split).any():

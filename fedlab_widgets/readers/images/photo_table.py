@@ -57,9 +57,8 @@ def photo_table(folder: Path, arguments: Mapping[str, Any], as_in_0_9: bool = Fa
     tables, notes = {"training": table}, [*table.notes]
     for split, client, given in _held_out(table, arguments, clients, as_in_0_9):
         more = load_table(given, **reading) if isinstance(given, (str, Path)) else Table.of(given)
-        sources.append(
-            Source(sum(len(each.rows) for each in sources) + np.arange(len(more.frame)), given, client, split)
-        )
+        start = sum(len(each.rows) for each in sources)
+        sources.append(Source(start + np.arange(len(more.frame)), given, client, split))
         tables[f"{split} table {len(tables)}"] = more
         notes += (f"{split}: {note}" for note in more.notes)
     if len(tables) > 1:

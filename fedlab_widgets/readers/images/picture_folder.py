@@ -6,8 +6,6 @@ import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-import numpy as np
-
 from ...core.errors import BadInput
 from .leaf_json import is_leaf
 from .picture_layout import arranged, is_image, without_classes
@@ -68,8 +66,7 @@ def read_pictures(folder: Path, files: Sequence[File], options: ReadOptions) -> 
     decoded = decode(folder, [folder.joinpath(*place.file) for place in places], options)
     left_out |= {name_of(places[i].file): why for i, why in decoded.failed.items()}
     used = [places[i] for i in decoded.used]
-    test = np.array([place.test for place in used], dtype=bool)
     client = [place.client for place in used]
-    return Pictures(decoded.x, [place.label for place in used], client if any(client) else None,
-                    test if test.any() else None, decoded.facts, [*notes, *decoded.notes], left_out, bits=decoded.bits,
-                    photos=decoded.photos)
+    return Pictures(decoded.x, [place.label for place in used], client if any(client) else None, None, decoded.facts,
+                    [*notes, *decoded.notes], left_out, bits=decoded.bits,
+                    photos=decoded.photos).in_splits([place.split for place in used])

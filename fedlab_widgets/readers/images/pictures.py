@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +14,7 @@ from ...core.errors import BadInput
 from ...core.machine import memory
 from ...core.text import size
 from ..report import Report
+from ..splits import held_out
 from .photos import Photo
 
 File = tuple[str, ...]   # the path of a file below the folder that is read
@@ -65,6 +66,14 @@ class Pictures:
     bits: int | None = None
     test_client: np.ndarray | None = None   # the names [rows] that a separate test folder gives, else None
     photos: Sequence[Photo] = ()            # the originals, if x was decoded from image files
+    validation: np.ndarray | None = None    # the mask of the validation set that the files define beside a test set
+
+    def in_splits(self, splits: Sequence[str]) -> Pictures:
+        """The samples with the sets that each one's split defines: "train", "validation" or "test"."""
+        names = np.array(splits, dtype=str)
+        test = names == held_out(splits)
+        validation = (names == "validation") & ~test
+        return replace(self, test=test if test.any() else None, validation=validation if validation.any() else None)
 
     def report(self, classes: Sequence[str] = ()) -> FolderReport:
         """What became of the files, given the classes that were found."""

@@ -30,7 +30,7 @@ WORDS = {
         "review, or doctor's note.",
         "To use the other columns instead, set Task to Classification."),
     "file column": Word(
-        "The column with the path or name of each row's image. It is found automatically unless several could be meant.",
+        "The column with the path or name of each row's image. It is found automatically if only one fits.",
         "image_id, with ISIC_0027419 for ISIC_0027419.jpg.",
         "Check below how many images have a row."),
     "pretrained model": Word(

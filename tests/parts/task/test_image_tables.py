@@ -6,6 +6,7 @@ import pytest
 from PIL import Image
 
 import fedlab_widgets as fl
+from fedlab_widgets.parts.task.arrays import same_data
 from fedlab_widgets.parts.task.folder_arrays import image_paths
 
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -115,3 +116,13 @@ def test_a_row_number_never_wins_against_a_column_that_names_files(scans, number
 def test_file_names_win_against_an_index_that_matches_no_more(scans):
     table = TABLE[::-1].assign(scan=[f"{row}.png" for row in ROW[::-1]], **{"Unnamed: 0": ROW})
     assert sets_of(fl.from_folder(scans, table=table, label="ill", test=0))[0] == [*ROW[::-1]]
+
+
+@pytest.mark.parametrize("arguments", [{}, {"table": TABLE, "label": "ill"}])
+def test_a_validation_folder_beside_a_test_folder_is_not_trained_on(arguments, tmp_path):
+    for place, rows in zip(("train", "val", "test"), SETS, strict=True):
+        for row in rows:
+            save(tmp_path / place / str(TABLE.ill[row]), [row])
+    task = fl.from_folder(tmp_path, **arguments)
+    assert tuple(map(sorted, sets_of(task))) == SETS
+    assert same_data(task, fl.from_folder(tmp_path, validation=0, **arguments).sha256)  # as 0.9 read it
