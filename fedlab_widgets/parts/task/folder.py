@@ -374,12 +374,13 @@ def _report(made: TableTask, found: Pictures, rows: PhotoRows | None) -> None:
 
 def _left_out(found: Pictures, rows: PhotoRows | None) -> dict[str, str]:
     """The files that are not used, each with the reason. Tables that were read are used."""
-    if rows:
-        read = {Path(each.given).name for each in rows.listing.sources if isinstance(each.given, (str, Path))}
-        return {name: why for name, why in found.left_out.items() if Path(name).name not in read}
-    tables = [name for name in found.left_out if "/" not in name and Path(name).suffix.lower() in image_sources.TABLES]
-    why = "a table" + advice("no control", TABLE_ARGUMENTS)
-    return found.left_out | dict.fromkeys(tables, why) if _files(found) else found.left_out
+    tables = [name for name in found.left_out if Path(name).suffix.lower() in image_sources.TABLES]
+    if not rows:
+        why = "a table" + advice("no control", TABLE_ARGUMENTS)
+        return found.left_out | dict.fromkeys(tables, why) if _files(found) else found.left_out
+    read = {Path(each.given).name for each in rows.listing.sources if isinstance(each.given, (str, Path))}
+    left_out = found.left_out | dict.fromkeys(tables, "a table that is not read")
+    return {name: why for name, why in left_out.items() if Path(name).name not in read}
 
 
 def _call(folder: Path, given: Mapping[str, Any], options: Mapping[str, Any]) -> str:

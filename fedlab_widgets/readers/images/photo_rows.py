@@ -179,4 +179,4 @@ class PhotoRows:
                 )
             if self.listing.rows_of(split).any():
                 del self._sets[split]
-                self.notes.append(f"The {split} table has no usable row, so it is not the {split} set.")
+                self.notes.append(f"That {split} table has no usable row, however, so it is ignored.")

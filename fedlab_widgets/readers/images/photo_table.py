@@ -9,20 +9,17 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from ...core.advice import advising
+from ...core.advice import advice, advising
 from ...core.errors import BadInput
 from .. import splits
 from ..held_out_clients import named_sets
 from ..tables import client_tables
 from ..tables.read_table import load_table
 from ..tables.table import Table
-from .image_sources import folders_in, is_table, names_tables, tables_in
+from .image_sources import folders_in, names_tables, tables_in
 
 READING = ("names", "encoding", "sheet")
-WITHOUT_JOIN = {  # which `from_folder` lacks
-    "join": "Merge the tables into one file, or leave that table out",
-    "columns": "rename the columns, or leave that table out",
-}
+FIXES = {"join": "Merge them, or choose one with table=", "columns": "choose the right ones with table= and test="}
 
 
 class Source(NamedTuple):
@@ -48,9 +45,13 @@ class PhotoTable(NamedTuple):
         return mask
 
 
-@advising(WITHOUT_JOIN)
 def photo_table(folder: Path, arguments: Mapping[str, Any], as_in_0_9: bool = False) -> PhotoTable:
     """Read the tables for the arguments of `from_folder`. Version 0.9 ignored those in held-out folders."""
+    with advising({subject: advice(subject, fix) for subject, fix in FIXES.items()}):  # it has no join=
+        return _stacked(folder, arguments, as_in_0_9)
+
+
+def _stacked(folder: Path, arguments: Mapping[str, Any], as_in_0_9: bool) -> PhotoTable:
     reading = {key: arguments[key] for key in READING if arguments.get(key) is not None}
     table, sources = _training(folder, arguments, reading)
     clients = [source.client for source in sources if source.client]
@@ -68,29 +69,27 @@ def photo_table(folder: Path, arguments: Mapping[str, Any], as_in_0_9: bool = Fa
 
 
 def _training(folder: Path, arguments: Mapping[str, Any], reading: Mapping[str, Any]) -> tuple[Table, list[Source]]:
-    test, validation = arguments.get("test"), arguments.get("validation")
-    given = _named_tables(folder, arguments.get("table"), test, validation)
+    given, test, validation = map(arguments.get, ("table", "test", "validation"))
+    if given is None or isinstance(given, (str, Path)) and client_tables.is_several(given):
+        given = _found_in(Path(given or folder).expanduser(), test, validation)
     if isinstance(given, (str, Path)):
         table, named = load_table(given, **reading), {"": given}
-    elif all(isinstance(each, (str, Path)) for each in splits.entries(given)):
+    elif {isinstance(each, (str, Path)) for each in splits.entries(given)} == {True}:
         files = client_tables.sources_of(given, test, validation=validation)
         table = client_tables.load_tables(files, {"outcome": arguments.get("label")}, **reading)
         named = {client: path for client, (path, _) in files.train.items()}
-    else:
+    elif names_tables(given):
         table, named = client_tables.table_of_frames(given, test, validation=validation), {}
+    else:
+        raise BadInput(f"table = {given!r:.60} must be a file or data frame, or one for each client")
     if table.client is None:
         return table, [Source(np.arange(len(table.frame)), [*named.values()][0] if len(named) == 1 else None)]
     rows = table.frame.groupby(table.client, observed=True).indices
     return table, [Source(rows[client], named.get(client), client) for client in rows]
 
 
-def _named_tables(folder: Path, given: Any, test: Any, validation: Any) -> Any:
-    """What `table=` names, with a folder's tables in its place. By default, those of the images' folder."""
-    if given is not None and not (isinstance(given, (str, Path)) and client_tables.is_several(given)):
-        if not all(isinstance(each, (str, Path)) or is_table(each) for each in splits.entries(given)):
-            raise BadInput(f"table = {given!r:.60} must be a file or data frame, or one for each client")
-        return given
-    place = folder if given is None else Path(given).expanduser()
+def _found_in(place: Path, test: Any, validation: Any) -> Path | list[Path]:
+    """The one or several tables in a folder that the other arguments do not name."""
     if not (found := splits.without_test(splits.without_test(tables_in(place), test), validation)):
         raise BadInput(f"{place.name!r} contains no training table; give the one with the file names as table=")
     split = {path: splits.split_in(path.relative_to(place).with_suffix("").as_posix())[0] for path in found}
