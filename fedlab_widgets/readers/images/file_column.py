@@ -13,7 +13,7 @@ import pandas as pd
 
 from ...core.advice import advice
 from ...core.errors import BadInput
-from ...core.identifiers import spell
+from ...core.identifiers import NUMBER, spell
 from .. import splits
 from ..tables.role_columns import column_named
 from .photo_table import PhotoTable, Source
@@ -76,7 +76,7 @@ def _column(listing: PhotoTable, name: Any, indexes: Sequence[Sequence[Mapping[s
     for source, index in zip(listing.sources, indexes, strict=True):
         files += _matches([cells[row] for row in source.rows], index)
     holds = INDEX if str(name).startswith("Unnamed: ") else NUMBERS
-    if any(file and not cell.isdecimal() for cell, file in zip(cells, files, strict=True)):
+    if any(file and not NUMBER.fullmatch(cell) for cell, file in zip(cells, files, strict=True)):
         holds = NAMES
     return FileColumn(name, files, len({*files} - {None}), len({*cells}), holds)
 
@@ -107,6 +107,7 @@ def _matches(cells: Sequence[str], indexes: Sequence[Mapping[str, Path]]) -> lis
     paths = [cell.replace("\\", "/").removeprefix("./").split("/") for cell in cells]
     shared = os.path.commonprefix([steps[:-1] for steps in paths if steps != [""]])
     endings = [["/".join(steps[first:]) for steps in paths] for first in range(len(shared) + 1)]
+    endings.append([cell.removesuffix(".0") for cell in cells])  # as pandas writes numbers beside a missing one
     attempts = [[*map(index.get, names)] for index in indexes for names in endings]
     return max(attempts, key=lambda files: sum(file is not None for file in files))
 

@@ -113,8 +113,9 @@ def test_a_row_number_never_wins_against_a_column_that_names_files(scans, number
     assert sets_of(fl.from_folder(scans, table=table, label="ill", column="scan", test=0))[0] == [*ROW[20:-1]]
 
 
-def test_file_names_win_against_an_index_that_matches_no_more(scans):
-    table = TABLE[::-1].assign(scan=[f"{row}.png" for row in ROW[::-1]], **{"Unnamed: 0": ROW})
+@pytest.mark.parametrize(("suffix", "index"), [(".png", ROW), (".0", ROW + 1)])
+def test_an_index_that_fits_worse_is_no_rival(scans, suffix, index):
+    table = TABLE[::-1].assign(scan=[f"{row}{suffix}" for row in ROW[::-1]], **{"Unnamed: 0": index})
     assert sets_of(fl.from_folder(scans, table=table, label="ill", test=0))[0] == [*ROW[::-1]]
 
 

@@ -69,3 +69,13 @@ def test_the_columns_of_a_table_beside_photos_are_offered(tmp_path):
     with pytest.warns(UserWarning, match="p9"):
         roles = {"label": "ill", "group": "sex", "favourable": "y", "split_by_id": "patient"}
         assert panel.task() == fl.from_folder(tmp_path / "photos", **roles)
+
+
+def test_the_file_column_is_asked_for_if_several_fit(tmp_path):
+    names = [file.name for file in tiny_photos(tmp_path / "scans")]
+    pd.DataFrame({"left": names, "right": names[::-1], "ill": [*"ny"] * 20}).to_csv(tmp_path / "t.csv", index=False)
+    panel = PhotoFolder(tmp_path, lambda: None)
+    panel.target.value = "ill"
+    assert panel.column.description in panel.about
+    panel.column.value = "right"
+    assert panel.task() == fl.from_folder(tmp_path, label="ill", column="right")
