@@ -15,11 +15,11 @@ from ...core.errors import BadInput
 from ...core.identifiers import clean
 from .. import splits
 from ..samples.leaks import column_signs
-from ..samples.sample_keys import spelling_notes
+from ..samples.sample_keys import id_names, spelling_notes
 from ..samples.sample_table import SampleTable, declared_order
 from ..tables import role_columns
 from ..tables.frame_columns import gaps_of, values_of
-from ..tables.split_column import split_column
+from ..tables.split_column import split_column, validation_column
 from .file_column import file_column
 from .image_sources import names_tables
 from .photo_table import PhotoTable
@@ -86,6 +86,10 @@ class PhotoRows:
             target = values.each if self.kind == "regression" else values.ordered
             columns["target"] = np.asarray(target)
             order |= declared_order(target=target)
+        if "split_by_id" in self._keys:
+            columns["id_name"] = id_names(self._keys["split_by_id"].iloc[rows])
+        if self.listing.rows_of("test")[rows].any():
+            columns["has_separate_test_set"] = True
         known = {role: names for role, names in samples.order.items() if role not in columns}
         return replace(samples, **columns, order=known | order)
 
@@ -136,9 +140,12 @@ class PhotoRows:
                 sets[split] = mask
         if not self.labels:  # stored runs then have the folders' split
             return sets, []
-        taken, test = (*self.labels, *self._named.values()), sets.get("test", self._arguments["test"])
-        _, marked, notes = split_column(self._table, taken, test, validated=sets.get("validation"))
-        return sets if marked is None else sets | {"test": marked}, notes
+        taken = (*self.labels, *self._named.values())
+        test, validation = (sets.get(split, self._arguments[split]) for split in ("test", "validation"))
+        _, validated, notes = validation_column(self._table, taken, test, validation)
+        _, tested, test_notes = split_column(self._table, taken, test, validated=validated)
+        marked = {"test": tested, "validation": validated}
+        return sets | {split: mask for split, mask in marked.items() if mask is not None}, [*notes, *test_notes]
 
     def _used_rows(self, files: Sequence[Path | None], needs_group: bool) -> role_columns.UsedRows:
         used = role_columns.UsedRows(len(files))

@@ -1,5 +1,7 @@
 """A table beside images is read as any table, and each sample keeps its file."""
 
+from functools import partial
+
 import numpy as np
 import pandas as pd
 import pytest
@@ -127,3 +129,16 @@ def test_a_validation_folder_beside_a_test_folder_is_not_trained_on(arguments, t
     task = fl.from_folder(tmp_path, **arguments)
     assert tuple(map(sorted, sets_of(task))) == SETS
     assert same_data(task, fl.from_folder(tmp_path, validation=0, **arguments).sha256)  # as 0.9 read it
+
+
+@pytest.mark.parametrize("argument", ["test", "validation"])
+def test_a_held_out_table_or_folder_with_a_training_patient_is_refused(argument, tmp_path, refused):
+    train, held = save(tmp_path / "a", ROW[:31]), save(tmp_path / "b", ROW[31:])
+    read = partial(fl.from_folder, label="ill", split_by_id="patient")
+    refused(lambda: read(tmp_path, table=TABLE[:31], **{argument: TABLE[31:]}), "'patient'", "'15'")
+    refused(lambda: read(train, table=TABLE, **{argument: held}), "'patient'", "'15'")
+
+
+def test_a_column_marks_the_three_sets(scans):
+    table = TABLE.assign(split=np.repeat(["train", "val", "test"], [*map(len, SETS)]))
+    assert sets_of(fl.from_folder(scans, table=table, label="ill", split_by_id="patient")) == SETS
