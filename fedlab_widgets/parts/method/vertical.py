@@ -105,10 +105,12 @@ def attack_scores(gradients: Tensor, known: Tensor, label: Tensor) -> Tensor:
 
 def leak_aucs(scores: list[Tensor], labels: Tensor) -> dict[str, float]:
     """The AUC of each attack at the client where it is highest. Empty unless the labels are 0 and 1."""
+    from sklearn.metrics import roc_auc_score  # slow to import
+
     y = labels.cpu().flatten()
     if len(y) != len(labels) or y.unique().tolist() != [0, 1]:
         return {}
-    ranks = torch.stack(scores).cpu().argsort(dim=1).argsort(dim=1).double()   # [clients, samples, attacks]
-    # The AUC is 0.5 plus this gap. An attacker can reverse a score, so its sign does not matter.
-    gaps = (ranks[:, y == 1].mean(1) - ranks[:, y == 0].mean(1)).abs() / len(y)
-    return dict(zip(("norm_leak_auc", "direction_leak_auc"), (0.5 + gaps.amax(0)).tolist(), strict=True))
+    each = torch.stack(scores).cpu().double().nan_to_num()   # [clients, samples, attacks]
+    aucs = torch.tensor([[roc_auc_score(y, attack) for attack in client.T] for client in each], dtype=torch.float64)
+    best = torch.maximum(aucs, 1 - aucs).amax(0)   # an attacker can reverse a score
+    return dict(zip(("norm_leak_auc", "direction_leak_auc"), best.tolist(), strict=True))

@@ -427,3 +427,11 @@ def test_the_headline_states_the_methods_own_metric(go, make):
     value = run.history[run.experiment.local.headline().note.column].iloc[-1]
     summary = convergence_summary(run.experiment, run.events)
     assert float(summary.note.split()[-1]) == pytest.approx(value, rel=0.01)
+
+
+def test_tied_scores_leak_nothing():
+    from fedlab_widgets.parts.method.vertical import leak_aucs
+
+    labels = torch.tensor([0, 0, 1, 1])
+    scores = torch.stack([torch.ones(4), -labels.float()], dim=1)
+    assert leak_aucs([scores], labels) == {"norm_leak_auc": 0.5, "direction_leak_auc": 1.0}
