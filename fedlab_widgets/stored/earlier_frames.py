@@ -27,6 +27,7 @@ from ..readers import splits
 from ..readers.tables.frame_columns import gaps_of, learnt_of
 from ..readers.tables.table import Table
 from . import earlier_tables
+from .earlier_encoding import decoded_as_in_0_9
 
 
 @dataclass(eq=False)
@@ -36,8 +37,8 @@ class GivenTable:
     name: str
     request: Request
     options: Options
-    load: Callable[[], Table]
-    undivided: Callable[[], Table] | None
+    load: Callable[..., Table]
+    undivided: Callable[..., Table] | None
     earlier: Callable[[], Table] | None
     reading: Mapping[str, Any]
     _rebuilt: dict[tuple[str, bool], Rows | None] = field(default_factory=dict)
@@ -51,9 +52,13 @@ class GivenTable:
         return self._rebuilt.get(key) is not None
 
     def _samples_of(self, stored: arrays.Arrays) -> Rows | None:
+        stored_schema = arrays.STORED_SCHEMAS.get(stored.sha256, dict)() or {}
+        was_decoded = any("encoding" in file for file in stored_schema.get("files", ()))
+        decoding = {"encoding": decoded_as_in_0_9} if was_decoded and not self.reading.get("encoding") else {}
         for read in filter(None, (self.load, self.undivided, self.earlier)):
             with suppress(ValueError, TypeError, LookupError, OSError):  # then it is another table
-                for layout, schema in _layouts(read(), self._request_for(read, stored), stored):
+                table = _with_units_as_text(read() if read is self.earlier else read(**decoding), stored_schema)
+                for layout, schema in _layouts(table, self._request_for(read, stored), stored):
                     task = frame_task(layout, schema, self.name, False, self.options)[0]
                     if arrays.same_data(task, stored.sha256):
                         arrays.SCHEMAS[stored.sha256] = schema
@@ -69,6 +74,13 @@ class GivenTable:
             test = earlier_tables.of_file(Path(test), **self.reading).frame
         validation = 0 if splits.is_share(validation) else validation
         return self.request._replace(kind=stored.kind, test=test, validation=validation)
+
+
+def _with_units_as_text(table: Table, schema: Mapping[str, Any]) -> Table:
+    """Up to 0.9, a column of values such as "37.6 mm" held categories."""
+    texts = {column["name"] for column in schema.get("columns", ()) if column["sort"] == "text"}
+    names = [name for file in table.files for name, how in file["formats"].items() if "unit" in how]
+    return replace(table, frame=table.with_identifiers(name for name in names if str(name) in texts))
 
 
 def _layouts(table: Table, request: Request, stored: arrays.Arrays) -> Iterator[tuple[Layout, dict[str, Any]]]:

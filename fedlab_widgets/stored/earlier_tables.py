@@ -13,11 +13,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ..readers.tables.cell_formats import Texts, decimal_signs, has_decimal_comma, infer, is_text, number_format, parse
-from ..readers.tables.csv_encoding import MARKS
 from ..readers.tables.csv_layout import CsvFile
 from ..readers.tables.date_formats import ISO
 from ..readers.tables.read_table import content_of, parquet_frame
 from ..readers.tables.table import Table
+from .earlier_encoding import MARKS
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import

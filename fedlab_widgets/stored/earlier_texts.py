@@ -11,10 +11,10 @@ from typing import Any
 
 import numpy as np
 
+from ..core.decoding import Encoding, as_utf8
 from ..core.errors import BadInput
 from ..core.identifiers import spell
 from ..readers import splits
-from ..readers.tables.csv_encoding import as_utf8
 from ..readers.tables.csv_layout import CsvFile
 from ..readers.tables.read_table import content_of, parquet_frame, reading
 from ..readers.text.chat import Messages, encodable, rendered
@@ -34,9 +34,10 @@ from ..readers.text.text_formats import (
 from ..readers.text.text_input import columns_of_test
 from ..readers.text.text_records import Records, rows_in, transposed
 from ..readers.text.tokenizer import token_ids
+from .earlier_encoding import decoded_as_in_0_9
 
 
-def read_corpus(texts: Any, columns: Columns, test: Any = None, encoding: str | None = None) -> Corpus:
+def read_corpus(texts: Any, columns: Columns, test: Any = None, encoding: Encoding = None) -> Corpus:
     if type(texts).__name__.endswith("DatasetDict"):
         texts, test = texts.get("train"), texts.get("validation", texts.get("test")) if test is None else test
     corpus = _corpus(_records(texts, encoding), columns)
@@ -48,7 +49,7 @@ def read_corpus(texts: Any, columns: Columns, test: Any = None, encoding: str | 
     return corpus
 
 
-def _records(texts: Any, encoding: str | None) -> Records:
+def _records(texts: Any, encoding: Encoding) -> Records:
     if isinstance(texts, (str, os.PathLike)):
         path, files = Path(os.path.expanduser(texts)), text_files(texts, "task.path")[0]
         if files == [path]:
@@ -66,11 +67,12 @@ def _records(texts: Any, encoding: str | None) -> Records:
     return Records([row for _, rows in each for row in rows], [owner for owner, rows in each for _ in rows])
 
 
-def _rows(file: Path, encoding: str | None) -> list[Any]:
+def _rows(file: Path, encoding: Encoding) -> list[Any]:
+    encoding = encoding or decoded_as_in_0_9
     if file.suffix.lower() not in TABLES:
         text = decoded(file, file.name, encoding)[0]
         return rows_in(json_values(text, file.name) if file.suffix.lower() in JSON else [text], file.name)
-    content = content_of(file, file.name, encoded=bool(encoding))
+    content = content_of(file, file.name)
     with reading(file.name):
         if content.is_parquet:
             return parquet_frame(content, exact=True).to_dict("records")

@@ -23,6 +23,7 @@ STORED = {
     "earlier_labs": "widgets",
     "earlier_privacy": "engine",
     "earlier_runs": "engine",
+    "earlier_encoding": "readers",
     "earlier_tables": "readers",
     "earlier_texts": "readers",
     "migration": "core",

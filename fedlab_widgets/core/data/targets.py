@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-import numpy as np
 import torch
 from torch import Tensor
 
@@ -13,7 +12,6 @@ from ..errors import BadInput
 SUPERVISED_KINDS = ("classification", "regression", "multilabel", "segmentation", "other")
 KINDS = (*SUPERVISED_KINDS, "language")
 IGNORE = -100   # PyTorch's default ignore_index
-MOST_LABELS = 50   # beyond, labels that hardly ever repeat are a quantity
 
 
 class AllTokens(NamedTuple):
@@ -75,8 +73,3 @@ def evaluation_batch(inputs: int, outputs: int, heavy: bool = True) -> int:
 def widened(values: Tensor) -> Tensor:
     """The values as float64 on the CPU. On a GPU they keep their type: float64 is slow there, or missing."""
     return values.double() if values.is_cpu else values
-
-
-def is_continuous(distinct: np.ndarray) -> bool:
-    """Whether these distinct targets cannot be meant as classes."""
-    return distinct.dtype.kind == "f" and len(distinct) > MOST_LABELS and bool((distinct != distinct.round()).any())

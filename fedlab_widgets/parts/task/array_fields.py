@@ -10,7 +10,6 @@ from typing import Any
 import numpy as np
 
 from ...core.data.favourable import evident_favourable
-from ...core.data.targets import MOST_LABELS, is_continuous
 from ...core.errors import BadInput
 from ...core.identifiers import clean, match
 from ...readers.user_arrays import as_array, require_room
@@ -87,17 +86,11 @@ def targets(y: np.ndarray, options: Options) -> tuple[np.ndarray, tuple[str, ...
     floating, shape = y.dtype.kind == "f", y.shape[1:]
     binary = y.dtype.kind in "biuf" and bool(np.isin(y, (0, 1, options.ignore_index)).all())
     scalar = shape in ((), (1,))
-    distinct = np.unique(y) if scalar and floating else np.empty(0)
-    fractional = bool((distinct != distinct.round()).any())
-    continuous = is_continuous(distinct) or fractional and (options.loss is not None or len(distinct) >= len(y) / 2)
     padded = binary and len(shape) == 1 and not scalar and bool((y == options.ignore_index).any())
-    kind = options.kind_for((-1,) if padded else shape, continuous if scalar else floating, binary)
+    kind = options.kind_for((-1,) if padded else shape, floating, binary, y)
     check_kind(kind, shape, binary)
     if kind == "classification":
         codes, names = encoded(y)
-        if len(names) > max(MOST_LABELS, len(y) / 2) and options.kind is None:
-            raise BadInput(f"y has {len(names):,} distinct values ({', '.join(names[:3])}, …) and looks continuous. "
-                           'Set kind="regression", or bin it with pandas.cut')
         if len(names) < 2:
             raise BadInput(f"y contains only one class, {names[0]}; a task needs at least two")
         if options.loss is not None and str(options.ignore_index) in names:

@@ -126,8 +126,8 @@ def from_arrays(
     )
     arguments = Arguments(name, keep_rows, splitting, options, favourable, scale_targets)
 
-    def read(complete: SampleTable, of_complete: Splitting) -> TableTask:
-        return table_task(complete, replace(arguments, splitting=of_complete))
+    def read(complete: SampleTable, of_complete: Splitting, options: Options = options) -> TableTask:
+        return table_task(complete, replace(arguments, splitting=of_complete, options=options))
 
     complete, of_complete = without_gaps(table, splitting)
     made = read(complete, of_complete)
@@ -135,6 +135,9 @@ def from_arrays(
         earlier_read_as(made.task, lambda: read(*without_gaps(table, splitting, needs_group=True)).task.sha256)
         # Still earlier versions took "" and NaN among strings for names.
         earlier_read_as(made.task, lambda: table_task(table, arguments).task.sha256)
+    if options.kind is None and made.task.kind == "regression":  # 0.9 read most numbers as classes
+        as_classes = options.with_kind("classification")
+        earlier_read_as(made.task, lambda: read(*without_gaps(table, splitting, True), as_classes).task.sha256)
     spellings = [note for column, names in made.names.items() for note in alike(column, names)]
     warn_user(name, [*made.notes, *spellings, *_scale_notes(x, integer_inputs)])
     text_labels = has_text_labels(made.task.labels, complete.target)

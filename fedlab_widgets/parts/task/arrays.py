@@ -27,6 +27,7 @@ from ...readers.held_out_clients import TEST_CLIENT
 from ...readers.images.photos import DIGESTS, photo_inputs
 from ...readers.report import REPORTS, Report
 from ...readers.samples.own_hashes import HASHES, uniforms
+from ...readers.samples.target_kind import TargetReport
 from . import array_fields, array_store, simulated_sites
 from .array_store import ROWS, Rows, kept
 from .base import NODE
@@ -304,12 +305,9 @@ class Arrays(Supervised):
         return self.model_copy(update=array_fields.scaling(rows_of(self)["y"][~self._test_mask().numpy()]))
 
     @property
-    def report(self) -> Report | None:
-        """What was left out of the source frame, file or folder, and why.
-
-        None for arrays, and for a task that was created in another process.
-        """
-        return REPORTS.get(self.sha256)
+    def report(self) -> Report:
+        """What the target is read as, and what was left out of a frame, file or folder that this process has read."""
+        return REPORTS.get(self.sha256) or TargetReport(self.kind, len(self.labels))
 
     def _as_call(self) -> Call:
         reader = self.made_by.partition("(")[0].partition(" ")[0].removeprefix("fl.")

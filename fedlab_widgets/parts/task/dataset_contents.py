@@ -35,6 +35,7 @@ from ...readers.torch_data.sample_origins import origins
 from ...readers.unlabelled import is_unlabelled, links, marker_notes
 from ...readers.user_arrays import as_array
 from . import array_fields
+from .criteria import BINARY, CATEGORICAL
 from .dataset_request import COLUMNS, Request
 from .dataset_scan import HELD_OUT, Scan, spot_check
 from .table_encoding import ungrouped_note
@@ -226,7 +227,7 @@ class Contents:
         y = None if scan.targets is None else np.concatenate(scan.targets)
         floating = scan.dtype is not None and scan.dtype.is_floating_point
         shape = (-1,) if scan.ignored and len(scan.shape) == 1 else scan.shape
-        self.kind = kind = "other" if source.format.target is None else options.kind_for(shape, floating, scan.binary)
+        self.kind = kind = "other" if source.format.target is None else self._kind(y, shape, floating)
         array_fields.check_kind(kind, shape, scan.binary)
         classes, names = self._classes()
         if scan.dtype is None and y is not None:
@@ -259,6 +260,26 @@ class Contents:
         self.fields |= {"kind": kind, "width": width, "labels": names, "target_dims": 0 if single else len(shape),
                         "float_labels": single and floating, "column_labels": single and bool(shape),
                         "text_labels": bool(source.format.class_names)}
+
+    def _kind(self, y: np.ndarray | None, shape: tuple[int, ...], floating: bool) -> str:
+        """As for any reader, unless the dataset names its classes, or gives floats to a loss of the user's."""
+        options, binary = self.request.options, self.scan.binary
+        names = self._value_names(self.source.format.target), getattr(self.source.readers[0].dataset, "classes", None)
+        if shape in ((), (1,)) and options.kind is None:
+            if self.request.classes is not None or not floating and any(each is not None for each in names):
+                return "classification"
+            is_custom = options.loss is not None and not isinstance(options.loss, CATEGORICAL + BINARY)
+            if floating and not binary and is_custom:
+                return "regression"
+        return options.kind_for(shape, floating, binary, y)
+
+    @property
+    def kind_in_0_9(self) -> str:
+        """That version went by the dtype of one number per sample."""
+        if self.kind not in ("classification", "regression") or self.scan.shape not in ((), (1,)):
+            return self.kind
+        is_floating = self.scan.dtype is not None and self.scan.dtype.is_floating_point and not self.scan.binary
+        return "regression" if is_floating and not self.request.options.kind_of_columns else "classification"
 
     def _classes(self) -> tuple[int | None, tuple[str, ...]]:
         """The number and names of the classes, as far as the user or the dataset declares them."""

@@ -27,7 +27,9 @@ from ...readers import splits
 from ...readers.client_names import meaningful_names
 from ...readers.features import raw_inputs
 from ...readers.features.raw_inputs import RawInputs
+from ...readers.report import Report
 from ...readers.samples.sample_table import one_group_each
+from ...readers.samples.target_kind import TargetReport
 from ...readers.torch_data.dataset_reader import positions_in
 from ...readers.torch_data.originals import image_format
 from ...readers.user_arrays import without_tensors
@@ -98,6 +100,11 @@ class Datasets(UserObject, Supervised):
     @property
     def has_ids_of_copies(self) -> bool:
         return self.available and self.value.request.split_by_id is True
+
+    @property
+    def report(self) -> Report:
+        """Whether the target is read as classes or as numbers."""
+        return TargetReport(self.kind, self.outputs)
 
     @property
     def has_byte_texts(self) -> bool:
@@ -313,6 +320,10 @@ def _task(request: Request, settings: Datasets, test: Any, favourable: Any, scal
     lacks_groups = bool((contents.group < 0).any())
     if lacks_groups or contents.request.complete and request.as_earlier is None and not request.keeps_gaps:
         then = replace(request, needs_group=True, keeps_gaps=not lacks_groups)
+        earlier = partial(_task, then, settings, test, favourable, scale_targets)
+        contents.request = replace(contents.request, as_earlier=earlier)
+    if options.kind is None and contents.kind_in_0_9 != contents.kind:
+        then = replace(request, options=options.with_kind(contents.kind_in_0_9))
         earlier = partial(_task, then, settings, test, favourable, scale_targets)
         contents.request = replace(contents.request, as_earlier=earlier)
     marks, doubts = splits.marked(contents.client_names, test if request.test is None else request.test)

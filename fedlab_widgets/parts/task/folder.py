@@ -23,12 +23,14 @@ from ...readers.images import image_sources
 from ...readers.images.image_parquet import has_images
 from ...readers.images.photos import DIGESTS, Photo
 from ...readers.images.pictures import Pictures, ReadOptions, in_folder_order
-from ...readers.report import REPORTS, as_sentence, warn_user
+from ...readers.report import REPORTS, as_sentence, encoding_sentence, warn_user
 from ...readers.samples.sample_keys import is_given
 from ...readers.samples.sample_table import SampleTable
 from ...readers.samples.splitting import Splitting
+from ...readers.samples.target_kind import TargetReport
 from ...readers.unlabelled import is_unlabelled
 from ...readers.user_arrays import without_tensors
+from ...stored.earlier_encoding import decoded_as_in_0_9
 from .arrays import Arrays, earlier_read_as, rows_of
 from .folder_arrays import as_stored
 from .objective import Options
@@ -143,7 +145,7 @@ def from_folder(
     title = folder.name if name is None else name
     splitting = Splitting(test, validation, split_by_time, split_by_id, unlabelled)
     arguments = Arguments(title, bool(keep_rows), splitting, Options(**options), favourable, scale_targets)
-    asked = given | {"kind": arguments.options.kind}
+    asked = given | {"kind": arguments.options.kind_of_columns}
     rows = _rows_of_table(folder, asked)
     made, found = _read(folder, reading, rows, arguments)
     for read in _earlier_readings(folder, reading, asked, arguments, rows):
@@ -249,6 +251,7 @@ def _earlier_readings(
         given, arguments = {**given, "validation": 0}, arguments.splitting_with(validation=0)
 
     def as_in_0_9(**changes: Any) -> str:
+        changes["encoding"] = given["encoding"] or decoded_as_in_0_9 if rows else None
         rows_then = _rows_of_table(folder, {**given, **changes}, as_in_0_9=True)
         return _read(folder, reading, rows_then, arguments)[0].task.sha256
 
@@ -358,6 +361,9 @@ def _report(made: TableTask, found: Pictures, rows: PhotoRows | None) -> None:
     """Keep the report, and warn with it if anything was left out or is in doubt."""
     task, facts = made.task, [f"Column {rows.column!r} of the table names their files."] if rows else []
     left_out = _left_out(found, rows)
+    if rows:
+        encodings = [file["encoding"] for file in rows.listing.table.files if "encoding" in file]
+        facts += filter(None, [str(TargetReport(task.kind, len(task.labels))), encoding_sentence(encodings)])
     if task.validation_samples:
         facts.append(f"The validation set has {task.validation_samples:,} samples.")
     others = dict.fromkeys([*(rows.notes if rows else ()), *made.notes])

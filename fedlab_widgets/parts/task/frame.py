@@ -95,7 +95,7 @@ def from_frame(
         validation: The fraction of each client's samples that is held out (0.2 by default; may be 0), or frames or a
             mask as for `test`. Rows that are marked as validation data replace a fraction other than 0.
         kind: "classification" or "regression"; for several outcomes "multilabel", "regression" or "other". By default,
-            fractional outcomes with over 50 values are regression.
+            numbers are classes only if they are whole, and either at most 13 or numbered without gaps from 0 or 1.
         scale_targets: Train on standardised regression targets; metrics and predictions stay in the outcome's units.
             On by default, unless the model's outputs are bounded.
         unlabelled: The outcome of rows that have none, such as -1, as in `from_arrays`.
@@ -123,8 +123,9 @@ def from_frame(
         >>> task = from_frame(frame, outcome="paid", sensitive="city")
         >>> task.shape, task.labels, task.groups
         ((20, 1), ('no', 'yes'), ('Oslo', 'Rome'))
-        >>> print(task.report)
+        >>> print(task.report)  # doctest: +NORMALIZE_WHITESPACE
         20 rows were read and 20 are used. Features from the other columns: 1.
+        The target is read as 2 classes; to predict a number, set kind="regression".
     """
     test, validation, split_by_time, split_by_id = map(without_tensors, (test, validation, split_by_time, split_by_id))
     choices = {
@@ -185,7 +186,7 @@ def from_file(path: Any, outcome: Any = None, **choices: Any) -> Arrays:
     - Files: delimited text, Excel, OpenDocument and Parquet, also inside zip or gz. For LIBSVM files, pass the result
       of scikit-learn's `load_svmlight_file` to `from_arrays`.
     - Delimiters: comma, semicolon, tab, bar, `::` and spaces. Name any other in a first line such as `sep=:`.
-    - Encodings: UTF-8, UTF-16 and Windows-1252. The header is the first row below any title.
+    - Encodings: detected, and named in `task.report`. The header is the first row below any title.
     - Numbers: `1,050.5`, `1.050,5`, `1 050`, `$5` and `12 %`. Up to three stray words count as missing, with a warning.
     - Dates: `2021-08-13`, `13.08.2021`, `8/13/21` and `13 Aug 2021`, with or without a time. If day and month cannot be
       told apart, the column stays text, with a warning.
@@ -284,7 +285,7 @@ def from_table(
     options = Options(request.kind, **{key: value for key, value in choices.items() if key not in Request._fields})
     given = GivenTable(name, request, options, load, undivided, earlier, reading or {})
     try:
-        planned = plan(load(), **request._replace(kind=options.kind)._asdict())
+        planned = plan(load(), **request._replace(kind=options.kind_of_columns)._asdict())
         report = planned.report
         warn_user(name, filter(None, [report.aloud()]))
         task, notes = frame_task(planned.layout, planned.fitted_schema(), name, keep_rows, options)

@@ -14,6 +14,7 @@ from ...core.text import listed
 from ...readers.tables.frame_columns import Kind, counts_rows, fitted_kind, kind_of
 from ...readers.tables.table import Table
 from ...readers.tables.table_limits import require_memory
+from ...readers.tables.units import require_no_units
 from .frame_roles import Roles
 from .frame_rows import FrameRows
 
@@ -25,6 +26,7 @@ def column_kinds(table: Table, roles: Roles, rows: FrameRows) -> dict[Any, Kind]
     found, refused = {name: Kind("text", useless=_why_personal(name)) for name in roles.personal}, {}
     for name in roles.others:
         column = rows.frame[name]
+        require_no_units(f"column {name!r}", column, "exclude it")
         try:
             is_numbering = name in table.row_numbers or column.dtype.kind in table.ID_KINDS and counts_rows(column)
             is_numbering = is_numbering and name not in roles.included

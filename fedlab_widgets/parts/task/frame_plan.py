@@ -9,6 +9,8 @@ import numpy as np
 
 from ...core.errors import BadInput
 from ...core.identifiers import match
+from ...readers.report import encoding_sentence
+from ...readers.samples.target_kind import TargetReport
 from ...readers.tables import party_tables
 from ...readers.tables.frame_columns import Kind, Values, learnt_of
 from ...readers.tables.frame_report import FrameReport
@@ -81,7 +83,7 @@ def plan(frame: pd.DataFrame | Table, outcome: Any, **choices: Any) -> Plan:
 
 
 def _report(layout: Layout, found: dict[Any, Kind], kinds: dict[Any, Kind], notes: tuple[str, ...]) -> FrameReport:
-    rows = layout.rows
+    rows, encodings = layout.rows, [file["encoding"] for file in layout.reading["files"] if "encoding" in file]
     return FrameReport(
         rows_read=len(rows.used.mask),
         rows_used=len(rows.frame),
@@ -94,6 +96,7 @@ def _report(layout: Layout, found: dict[Any, Kind], kinds: dict[Any, Kind], note
         matches=layout.join.matches if layout.join else None,
         validation_rows=0 if rows.validation_rows is None else len(rows.validation_rows),
         unseen=tuple(str(name) for name, kind in kinds.items() if kind.values and kind.values != found[name].values),
+        how_read=(str(TargetReport(rows.kind, len(rows.y.different))), encoding_sentence(encodings)),
     )
 
 

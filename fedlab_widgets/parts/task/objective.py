@@ -6,6 +6,7 @@ import copy
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, Self
 
+import numpy as np
 from pydantic import Field
 from torch import nn
 
@@ -16,6 +17,7 @@ from ...core.errors import BadInput
 from ...core.spec.spec_text import Call
 from ...core.user_code.fingerprint import code_fingerprint, fingerprint
 from ...core.user_code.inner_object import InnerObject
+from ...readers.samples.target_kind import CLASSES_IF_ONE, target_kind
 from . import criteria
 
 RESERVED = {"round", "time", "trips", "seconds", "loss", "epsilon", "bytes_up", "bytes_down", "train_loss",
@@ -88,15 +90,25 @@ class Options:
         regression = isinstance(self.loss, criteria.REGRESSION) or any(m.for_regression for m in self.named)
         self.kind = kind or ("regression" if regression else None)
 
-    def kind_for(self, shape: tuple[int, ...], floating: bool, binary: bool) -> str:
-        """The kind of task whose samples have targets of this shape (-1 for a varying length)."""
+    def with_kind(self, kind: str) -> Options:
+        options = copy.copy(self)
+        options.kind = kind
+        return options
+
+    @property
+    def kind_of_columns(self) -> str | None:
+        """What the arguments say about a table's target, for `kind_of_targets`."""
+        return self.kind or (CLASSES_IF_ONE if isinstance(self.loss, criteria.CATEGORICAL) else None)
+
+    def kind_for(self, shape: tuple[int, ...], floating: bool, binary: bool, y: np.ndarray | None) -> str:
+        """The kind of task whose samples have targets y of this shape (-1 for a varying length)."""
         if self.kind:
             return self.kind
         categorical = isinstance(self.loss, criteria.CATEGORICAL)
-        if shape in ((), (1,)):
+        if shape in ((), (1,)) and y is not None:
             if floating and not binary and isinstance(self.loss, criteria.BINARY):
                 return "other"
-            return "classification" if binary or categorical or not floating else "regression"
+            return target_kind(y.reshape(-1), "the target", categorical)
         if categorical:
             return "other" if floating and len(shape) == 1 else "segmentation"
         if binary or not floating:

@@ -21,8 +21,9 @@ def check_shape(outputs: Tensor, y: Tensor, data: Data, fewer: bool = False, mor
         width = outputs.shape[1] if outputs.dim() == 2 else 1
         fits = width == classes or (width, classes) == (1, 2) or (fewer if width < classes else more)
         if outputs.dim() not in (1, 2) or len(outputs) != len(y) or not fits:
+            other = ' To predict a number, give the reader kind="regression".' if width == 1 and classes > 2 else ""
             raise BadInput(f"net returns outputs of shape {list(outputs.shape)} for {len(y)} samples, but the task has "
-                           f"{classes} classes. The last layer must return [batch, {classes}].")
+                           f"{classes} classes. The last layer must return [batch, {classes}].{other}")
     elif data.kind == "segmentation":
         if classes <= 2 and elementwise(outputs, y):
             return

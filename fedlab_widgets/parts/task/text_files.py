@@ -12,11 +12,13 @@ from pydantic import Field
 from ...core.data.class_values import written_values
 from ...core.data.client_data import Data
 from ...core.errors import BadInput
+from ...core.identifiers import NUMBER
 from ...core.spec.part import OMIT_DEFAULT, part
 from ...core.user_code.file_digest import digest_of
 from ...readers.client_names import meaningful_names
 from ...readers.report import REPORTS
 from ...readers.samples.splitting import Splitting
+from ...readers.samples.target_kind import target_kind
 from ...readers.splits import TEST_SHARE
 from ...readers.text.model_folder import fingerprint
 from ...readers.text.text_corpus import Columns
@@ -152,6 +154,7 @@ class TextFiles(TextTask):
         else:
             corpus = earlier_texts.read_files(self.path, self._columns, read)
             tokens = tokenise(corpus, conversation=earlier_texts.conversation_tokens)
+        corpus.notes += _numeric_labels(corpus.values.get("labels", []))
         found = tokenised(corpus, tokens, Splitting(self.test_share, self.validation), stratified=self.stratified)
         REPORTS[f"{self!r}{self._digest}"] = found.report
         return found
@@ -164,6 +167,15 @@ class TextFiles(TextTask):
     def phrase(self) -> str:
         goal = "to predict the next token" if self.models_language else f"to predict their {self.label_column}"
         return f"the texts in {self.path}, in samples of at most {self.context} tokens of {self.tokenizer}, {goal}"
+
+
+def _numeric_labels(labels: list[str | None]) -> Iterator[str]:
+    """This task only classifies, so warn of labels that other readers take for numbers. Raises BadInput for scores."""
+    known = [label for label in labels if label]
+    numbers = [float(label.replace(",", ".")) for label in known if NUMBER.fullmatch(label)]
+    if len(numbers) == len(known) and target_kind(numbers, "task.label_column") == "regression":
+        target_kind(known, "task.label_column")   # as classes, they must repeat
+        yield "each number among the labels is a separate class; to predict a number, use fl.from_texts"
 
 
 @lru_cache(maxsize=16)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from copy import copy
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -12,10 +11,12 @@ import numpy as np
 from ...core.errors import BadInput
 from ...core.identifiers import alike, clean, in_order
 from ...readers.held_out_clients import TEST_CLIENT, named_sets
+from ...readers.report import encoding_sentence
 from ...readers.samples.own_hashes import HASHES
 from ...readers.samples.sample_keys import is_given, with_keys
 from ...readers.samples.sample_table import SampleTable
 from ...readers.samples.splitting import Split, Splitting, drawn_test_set, split
+from ...readers.samples.target_kind import TargetReport
 from ...readers.text.text_corpus import Corpus
 from ...readers.text.text_report import TextReport
 from ...readers.text.text_samples import TokenSamples
@@ -52,8 +53,7 @@ def tokenised(
         favourable: The user's argument.
         stratified: Whether a random test set keeps the proportions of the classes.
     """
-    options = copy(options or Options())
-    options.kind = corpus.kind
+    options = (options or Options()).with_kind(corpus.kind)
     table = _with_keys(_table(corpus, tokens), corpus, tokens.origin, splitting)
     parts = split(table, splitting)
     encoded = encode(parts, splitting, options, favourable)
@@ -75,6 +75,7 @@ def tokenised(
             "instruction tuning" if tokens.are_conversations else "language modelling",
             tokens.targets(first),
         )
+    target = str(TargetReport(kind, len(names["labels"]))) if "labels" in rows else ""
     report = TextReport(
         kind=kind,
         texts_read=len(corpus.texts),
@@ -87,6 +88,7 @@ def tokenised(
         notes=tuple(dict.fromkeys(note.removesuffix(".") for note in notes)),
         sample=tokens.text(first),
         targets=targets,
+        how_read=(target, encoding_sentence(corpus.encodings)),
     )
     return Tokenised(tokens.rows | rows, names, encoded.fields, report)
 

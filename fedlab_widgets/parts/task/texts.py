@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from numbers import Integral
 from typing import Any, Literal
 
@@ -13,6 +14,7 @@ from pydantic import Field
 
 from ...core.data.class_values import has_text_labels
 from ...core.data.client_data import Data
+from ...core.decoding import Encoding
 from ...core.errors import BadInput
 from ...core.spec.keywords import keyword_hints
 from ...core.spec.part import part
@@ -30,6 +32,7 @@ from ...readers.text.token_source import data_of
 from ...readers.text.tokenizer import portable_name
 from ...readers.user_arrays import without_tensors
 from ...stored import earlier_texts
+from ...stored.earlier_encoding import decoded_as_in_0_9
 from . import array_fields, arrays
 from .array_reader import from_arrays
 from .array_store import kept
@@ -129,7 +132,7 @@ class Texts(TextTask, arrays.Arrays):
 
 
 def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep_rows: bool | None, test: Any,
-                   validation: Any, context: int | None, encoding: str | None = None, names: Any = None,
+                   validation: Any, context: int | None, encoding: Encoding = None, names: Any = None,
                    end_token: bool = False, favourable: Any = None, scale_targets: bool | None = None,
                    **for_labels: Any) -> Texts:
     """See `from_texts`."""
@@ -137,7 +140,7 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
     _check_arguments(columns, context, names, {"favourable": favourable, "scale_targets": scale_targets, **for_labels})
     options = Options(**for_labels)
     texts, test, validation = map(_reusable, (texts, test, validation))
-    columns = Columns(*map(_reusable, columns))._replace(kind=options.kind)
+    columns = Columns(*map(_reusable, columns))._replace(kind=options.kind_of_columns)
     fraction = validation if splits.is_share(validation) else 0
     splitting = Splitting(splits.share_of(test), fraction, columns.split_by_time, columns.split_by_id, unlabelled=False)
     corpus = read_corpus(texts, columns, test, Format(encoding, names), validation=validation)
@@ -171,6 +174,12 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
         arrays.earlier_read_as(task, lambda: tokenised_task(
             texts, tokenizer, columns._replace(needs_group=True), name, keep_rows, test, 0 if is_marked else validation,
             context, encoding, names, end_token, favourable, scale_targets, **for_labels).sha256)
+    again = partial(tokenised_task, texts, tokenizer, columns, name, keep_rows, test, validation, context, names=names,
+                    end_token=end_token, favourable=favourable, scale_targets=scale_targets, **for_labels)
+    if options.kind is None and task.kind == "regression":   # 0.9 read most numbers as classes
+        arrays.earlier_read_as(task, lambda: again(encoding=encoding, kind="classification").sha256)
+    if encoding is None and corpus.encodings - {"utf-8"}:
+        arrays.earlier_read_as(task, lambda: again(encoding=decoded_as_in_0_9).sha256)
     if task.validation_samples:   # no earlier version could make this task
         return task
     if task.kind == "classification" and report.random_test:

@@ -14,14 +14,15 @@ import numpy as np
 
 from ...core.identifiers import PLACEHOLDERS, clean
 from .date_formats import date_order, to_dates
+from .units import MONEY, number_and_unit, units_in
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import
 
-# {"sort": "number", "decimal": "." or ",", "missing": [words]} or {"sort": "date", "order": "dmy", "mdy" or ""}
+# {"sort": "number", "decimal": "." or ",", "missing": [words], perhaps "unit": "mm"}
+# or {"sort": "date", "order": "dmy", "mdy" or ""}
 Format = dict[str, Any]
 
-MONEY = r"(?:chf|eur|usd|gbp|[$€£¥₹])"
 UNITS = re.compile(rf"^([-+−]?)\s*{MONEY}\s*|\s*(?:{MONEY}|%)$", re.I)
 SEPARATORS = re.compile(r"(?<=\d)[ \u00a0\u202f'’](?=\d{3}(?!\d))")
 POINT = re.compile(r"[-+]?(?:\d{1,3}(?:,\d{3})+|\d+)(?:\.\d*)?(?:e[-+]?\d+)?|[-+]?\.\d+", re.I)   # 1,050.5
@@ -114,10 +115,23 @@ def infer(name: str, column: Texts, decimal: str) -> tuple[Format | None, str]:
         return None, ""
     order, note = date_order(name, filled)
     if order is None:
-        return (None, note) if note else number_format(name, column, decimal)
+        return (None, note) if note else _quantity_format(name, column, decimal)
     if invalid := parse(filled, how := {"sort": "date", "order": order})[1]:
         return None, f"column {name!r} contains {invalid[0]}, which is not a valid date, so it stays text"
     return how, note
+
+
+def _quantity_format(name: str, column: Texts, decimal: str) -> tuple[Format | None, str]:
+    """As `number_format`, also for numbers that have one unit. Several stay text, for `require_no_units` to refuse."""
+    has_unit = any(number_and_unit(text)[1] for text in column.known[:SOME])
+    units = [*units_in(column.known)] if has_unit else []
+    if len({*units} - {""}) > 1:
+        return None, ""
+    if len(units) != 1:
+        return number_format(name, column, decimal)
+    plain = column._replace(known=[_without(units[0], text) for text in column.known])
+    how, note = number_format(name, plain, decimal)
+    return how and how | {"unit": units[0]}, note
 
 
 def number_format(name: str, column: Texts, decimal: str) -> tuple[Format | None, str]:
@@ -155,7 +169,9 @@ def parse(texts: Sequence[str], how: Format) -> tuple[Any, list[str]]:
         values: Any = to_dates(texts, how["order"])
         failed = [texts[i] for i in np.flatnonzero(values.isna()).tolist()]
     else:
-        numbers = [None if text in missing else _number(_bare(text), how["decimal"]) for text in texts]
+        plain = [_without(how["unit"], text) for text in texts] if how.get("unit") else [*map(_bare, texts)]
+        numbers = [None if text in missing else _number(bare, how["decimal"])
+                   for text, bare in zip(texts, plain, strict=True)]
         values = [np.nan if number is None else number for number in numbers]
         failed = [text for text, number in zip(texts, numbers, strict=True) if number is None]
     return values, [text for text in failed if text not in missing and text.lower() not in PLACEHOLDERS]
@@ -188,6 +204,12 @@ def _bare(text: str) -> str:
     if not text.strip("0123456789.,-"):
         return text
     return SEPARATORS.sub("", UNITS.sub(r"\1", text).replace("−", "-"))
+
+
+def _without(unit: str, text: str) -> str:
+    """As `_bare`, for a number that has this unit or none. Any other text stays as it is."""
+    number, its_unit = number_and_unit(text)
+    return SEPARATORS.sub("", number.replace("−", "-")) if its_unit in (unit, "") else text
 
 
 def _surely_text(some: list[str]) -> bool:

@@ -251,7 +251,8 @@ def joined(tables: Mapping[str, Table]) -> Table:
         sorts = {_sort(piece): client for client, piece in pieces.items() if piece.notna().any()}
         if all(map(counts_rows, pieces.values())):
             row_numbers.add(name)
-        if len(sorts) > 1:   # together they may show a format that one alone leaves open
+        units = {file["formats"].get(name, {}).get("unit") for file in files.values()} - {None}
+        if len(sorts) > 1 or len(units) > 1:   # together they may show a format that one alone leaves open
             found = typed(as_written([name]).map(spell, na_action="ignore"))
             frame[name], note = found.frame[name], found.notes.get(name)
             for file in files.values():

@@ -27,6 +27,7 @@ class FrameReport(Report):
     matches: dict[str, party_tables.Matches] | None = None
     validation_rows: int = 0  # selected by a mask, and not counted in rows_used
     unseen: tuple[str, ...] = ()  # the columns with categories that only test rows have
+    how_read: tuple[str, ...] = ()  # sentences on the kind of target and the encoding
 
     def text(self) -> str:
         said = [f"{self.rows_read:,} rows were read and {self.rows_used:,} are used."]
@@ -37,6 +38,7 @@ class FrameReport(Report):
         said += [f"Column {name} is not used: {why}." for name, why in self.unused.items()]
         said += [f"Column {name} has values in the test set that no training row has." for name in self.unseen]
         said += [f"{note[:1].upper()}{note[1:]}." for note in self.notes]
+        said += filter(None, self.how_read)
         if self.clients:
             named = ", ".join(
                 f"{i} {name!r}" if name[:1].isdigit() else f"{i} {name}" for i, name in enumerate(self.clients[:SOME])
@@ -50,6 +52,7 @@ class FrameReport(Report):
             self,
             clients=(),
             features=(),
+            how_read=(),
             unused={name: why for name, why in self.unused.items() if why.startswith("it ")},
         ).text()
         return (

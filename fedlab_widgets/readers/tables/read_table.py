@@ -10,9 +10,9 @@ from io import BytesIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ...core.decoding import HEAD, Encoding, as_utf8
 from ...core.errors import BadInput
 from .cell_formats import SOME, decimal_signs, has_decimal_comma, is_text, typed
-from .csv_encoding import MARKS, as_utf8
 from .csv_layout import CsvFile, empty
 from .sheet_as_csv import WORKBOOKS, sheet_as_csv
 from .table import Table
@@ -22,7 +22,6 @@ from .unpack_table import PACKED, unpacked
 if TYPE_CHECKING:
     import pandas as pd  # slow to import
 
-HEAD = 1 << 16   # bytes at the start of a file that tell what it is
 PARQUET = b"PAR1"
 # The group is atomic: a possessive quantifier on a group matches wrongly before Python 3.11.5.
 LIBSVM = re.compile(rb"(?>(\s*+(#.*+|[-+.\d]++)\s*?\n)*)\s*[-+\d][-+.,\deE]*[ \t]+(qid|\d+):[-+.\deE]+\s")   # its start
@@ -40,7 +39,7 @@ class Content(NamedTuple):
 
 
 def load_table(source: str | Path | bytes, name: str = "", names: Sequence[str] | None = None,
-               encoding: str | None = None, sheet: str | None = None, *, numbered: bool = False,
+               encoding: Encoding = None, sheet: str | None = None, *, numbered: bool = False,
                decimal: str = "", semicolons: bool = False) -> Table:
     """Read a file. Its first bytes tell its kind; its layout and the formats of its columns are inferred.
 
@@ -50,7 +49,7 @@ def load_table(source: str | Path | bytes, name: str = "", names: Sequence[str] 
         source: A path, or the file's content.
         name: What messages call the file.
         names: The column names, for a file without a header.
-        encoding: By default UTF-8 or UTF-16, else Windows-1252.
+        encoding: By default it is detected.
         sheet: The sheet of a workbook; by default the first that holds a table.
         numbered: Whether columns without names are numbered instead of refused.
         decimal: The decimal sign to assume if the file shows none.
@@ -59,7 +58,7 @@ def load_table(source: str | Path | bytes, name: str = "", names: Sequence[str] 
     Raises:
         BadInput: If the file is missing, is not a table, or does not fit into memory.
     """
-    content = content_of(source, name, sheet, bool(encoding))
+    content = content_of(source, name, sheet)
     with reading(content.name):
         table = (_parquet(content, names) if content.is_parquet
                  else _csv(content, names, encoding, sheet, numbered, decimal, semicolons))
@@ -69,15 +68,15 @@ def load_table(source: str | Path | bytes, name: str = "", names: Sequence[str] 
     return table
 
 
-def content_of(source: str | Path | bytes, name: str = "", sheet: str | None = None, encoded: bool = False,
+def content_of(source: str | Path | bytes, name: str = "", sheet: str | None = None,
                preferred_sheet: str | None = None) -> Content:
-    """Load and unpack a file. `encoded`: its encoding is known. `preferred_sheet` is read if the workbook has it."""
+    """Load and unpack a file. `preferred_sheet` is read if the workbook has it."""
     file = source if isinstance(source, bytes) else Path(source).expanduser()
     name = name or ("the file" if isinstance(file, bytes) else file.name)
-    head = _head(file, name, encoded)
+    head = _head(file, name)
     if head.startswith(PACKED):
         file, name = unpacked(file, name)
-        head = _head(file, name, encoded)
+        head = _head(file, name)
     if head.startswith(WORKBOOKS):
         raw, notes, others = sheet_as_csv(file, name, sheet, preferred_sheet)
         return Content(raw, name, is_workbook=True, notes=tuple(notes), other_sheets=tuple(others))
@@ -94,7 +93,9 @@ def reading(name: str) -> Iterator[None]:
     """Turn what parsers raise for a damaged file into BadInput."""
     try:
         yield
-    except ImportError:
+    except ImportError as error:
+        if error.name == "chardet":   # where an exported model runs
+            raise BadInput(f"reading {name} requires chardet; install it with pip install 'chardet>=7.9'") from None
         raise BadInput(f"{name} is a Parquet file, which requires pyarrow; install it with pip install pyarrow, or "
                        "save the table as CSV") from None
     except BadInput:   # a ValueError too
@@ -130,9 +131,9 @@ def _parquet(content: Content, names: Sequence[str] | None) -> Table:
     return Table(frame, as_written, ({"formats": {}},), notes)
 
 
-def _csv(content: Content, names: Sequence[str] | None, encoding: str | None, sheet: str | None, numbered: bool,
+def _csv(content: Content, names: Sequence[str] | None, encoding: Encoding, sheet: str | None, numbered: bool,
          decimal: str, semicolons: bool) -> Table:
-    raw, encoding, notes = as_utf8(content.raw, content.name, None if content.is_workbook else encoding)
+    raw, encoding, notes = as_utf8(content.raw, content.name, "utf-8" if content.is_workbook else encoding)
     if names is None and LIBSVM.match(raw, endpos=HEAD):
         raise BadInput(f"{content.name} is in LIBSVM format (label index:value …); save it as a CSV file with one "
                        "column per feature, or read it as arrays with scikit-learn's load_svmlight_file")
@@ -182,8 +183,8 @@ def _narrowed(column: pd.Series) -> pd.Series:
     return column.astype("int64") if whole else column
 
 
-def _head(source: Path | bytes, name: str, encoded: bool) -> bytes:
-    """The first bytes. Raises BadInput where they cannot be had, or are surely those of no table."""
+def _head(source: Path | bytes, name: str) -> bytes:
+    """The first bytes. Raises BadInput where they cannot be had, or are blank."""
     try:
         if isinstance(source, bytes):
             head = source[:HEAD]
@@ -195,6 +196,4 @@ def _head(source: Path | bytes, name: str, encoded: bool) -> bytes:
                        "path, which must be on the machine where this kernel runs") from None
     if not head.strip():
         raise empty(name)
-    if b"\0" in head and not encoded and not head.startswith((b"PAR1", *MARKS, *PACKED, *WORKBOOKS)):
-        raise BadInput(f"{name} is not a text file; give a CSV (saved as UTF-8), Excel or Parquet file")
     return head

@@ -10,7 +10,8 @@ import numpy as np
 from ...core.errors import BadInput
 from ...core.identifiers import Crossed
 from ...core.text import listed
-from ..samples.target_kind import target_kind
+from ..report import encoding_sentence
+from ..samples.target_kind import CLASSES_IF_ONE, target_kind
 from ..unlabelled import is_unlabelled
 from .table import Table
 
@@ -46,7 +47,11 @@ def column_named(table: Table, argument: str, name: Any) -> Any:
     columns = table.frame.columns
     there = ", ".join(map(repr, columns[:SOME])) + (", …" if len(columns) > SOME else "")
     sheets = f"; to read another sheet, set sheet= to one of {list(table.other_sheets)}" if table.other_sheets else ""
-    raise BadInput(f"{argument} = {name!r} is not a column of the table; its columns are {there}{sheets}")
+    encodings = {file.get("encoding", "utf-8") for file in table.files} - {"utf-8"}
+    raise BadInput(
+        f"{argument} = {name!r} is not a column of the table; its columns are {there}{sheets}"
+        + (f". {encoding_sentence(encodings)}" if encodings else "")
+    )
 
 
 def target_columns(table: Table, argument: str, given: Any) -> list[Any]:
@@ -65,9 +70,11 @@ def group_column(table: Table, argument: str, given: Any) -> Any:
 
 def kind_of_targets(targets: pd.DataFrame, argument: str, kind: str | None, unlabelled: Any = None) -> str:
     """The kind of task for one or several columns, unless `kind` states it. Raises BadInput for a misfit."""
+    needs_classes, kind = (True, None) if kind == CLASSES_IF_ONE else (False, kind)
     if targets.shape[1] == 1:
         column = targets.iloc[:, 0]
-        return kind or target_kind(column[~is_unlabelled(column, unlabelled)], f"{argument} = {column.name!r}")
+        labelled = column[~is_unlabelled(column, unlabelled)]
+        return kind or target_kind(labelled, f"{argument} = {column.name!r}", needs_classes)
     for name, column in targets.items():
         if column.dtype.kind not in "biuf" and not {*column.dropna()} <= {0, 1}:
             raise BadInput(

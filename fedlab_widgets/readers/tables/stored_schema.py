@@ -14,6 +14,7 @@ class NumberFormat(TypedDict):
     sort: Literal["number"]
     decimal: Literal[".", ","]
     missing: list[str]
+    unit: NotRequired[str]
 
 
 class DateFormat(TypedDict):

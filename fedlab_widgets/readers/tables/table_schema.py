@@ -19,13 +19,14 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from ...core.decoding import as_utf8
 from ...core.errors import BadInput
 from ...core.identifiers import PLACEHOLDERS, clean, combinations, matcher, spell
 from .cell_formats import Format, Texts, decimal_signs, number_format, parse
-from .csv_encoding import as_utf8
 from .csv_layout import CsvFile
 from .read_table import content_of, parquet_frame, reading
 from .table_limits import require_memory
+from .units import number_and_unit
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import
@@ -45,13 +46,12 @@ def read(source: str | Path | bytes | pd.DataFrame, schema: Schema) -> pd.DataFr
     if not isinstance(source, (str, os.PathLike, bytes)):
         return source
     files = [file for file in schema["files"] if "delimiter" in file]
-    encoding = next((file["encoding"] for file in files if file["encoding"] != "utf-8"), "")
-    content = content_of(source if isinstance(source, bytes) else Path(source), encoded=bool(encoding),
+    content = content_of(source if isinstance(source, bytes) else Path(source),
                          preferred_sheet=files[0]["sheet"] if files else None)
     with reading(content.name):
         if content.is_parquet:
             return parquet_frame(content, exact=True)
-        raw, _, notes = as_utf8(content.raw, content.name, expected=encoding)
+        raw, _, notes = as_utf8(content.raw, content.name, expected=[file["encoding"] for file in files])
         semicolons = any(text.endswith(";") for c in schema["columns"] for text in (c["name"], *c.get("held", ())))
         for delimiter in dict.fromkeys([*(file["delimiter"] for file in files), ""]):
             csv = CsvFile(raw, content.name, delimiter, semicolons=semicolons)
@@ -177,6 +177,9 @@ def converted(column: pd.Series, name: str, sort: str, schema: Schema) -> pd.Ser
             break
     else:
         how, (parsed, failed) = min(zip(formats, attempts, strict=True), key=lambda attempt: len(attempt[1][1]))
+        if sort == "number" and (other_unit := next((text for text in failed if number_and_unit(text)[1]), None)):
+            raise BadInput(f"column {name!r} contains {other_unit!r:.40}, but in training its unit was "
+                           f"{how['unit'] or 'not written'}; convert to that unit, and write plain numbers")
         cells = pd.Series([*(None if value is None else str(value) for value in values), None], dtype=object)
         if sort == "date" or not number_format(name, Texts.of(cells.iloc[codes]), how["decimal"])[0]:
             raise _unreadable(name, sort, failed[0], np.argmax(codes == values.index(failed[0])))
@@ -237,8 +240,9 @@ def _formats(name: str, sort: str, schema: Schema, layout: Mapping[str, Any] | N
         if len(signs) > 1 and layout and len(layout["signs"]) == 1:
             signs = layout["signs"]
     missing = [word for how in stored for word in how["missing"]]
+    unit = next((how["unit"] for how in stored if "unit" in how), "")
     for some in (signs, sorted(".,", key=lambda sign: sign not in signs)):   # ties go to the first
-        yield [{"sort": sort, "decimal": sign, "missing": missing} for sign in some]
+        yield [{"sort": sort, "decimal": sign, "missing": missing, "unit": unit} for sign in some]
 
 
 def _categories(column: pd.Series, learnt: Mapping[str, Any], loosely: bool,

@@ -8,8 +8,6 @@ from typing import Any
 
 import numpy as np
 
-from ...core.advice import advice
-from ...core.data.targets import MOST_LABELS, is_continuous
 from ...core.errors import BadInput
 from ...core.identifiers import NUMBER, combinations, identifiers, spell
 from .. import splits
@@ -53,7 +51,7 @@ def read_corpus(texts: Any, columns: Columns, test: Any = None, format: Format =
     corpus = corpus.with_test_set(validation_set, "validation") if validation_set else corpus
     if corpus.test and corpus.validation:
         splits.check_disjoint(np.array(corpus.test), np.array(corpus.validation))
-    settle_numbers(corpus, columns.kind)
+    settle_numbers(corpus, columns.kind, columns.unlabelled)
     for role in corpus.values:
         if role != "labels" or corpus.kind == "classification":
             _settle(corpus, role, columns.unlabelled, columns.needs_group)
@@ -192,15 +190,8 @@ def _without_markers(labels: list[str | None], test: Sequence[bool], unlabelled:
 
 
 def _doubts(labels: list[str], unlabelled: Any) -> Iterator[str]:
-    """Notes on labels that may not be meant as classes. Raises BadInput if they cannot be."""
+    """Notes on labels that may not be meant as classes."""
     distinct = sorted(set(labels))
-    numbers = np.array([float(name.replace(",", ".")) for name in distinct if NUMBER.fullmatch(name)])
-    some = f"{len(distinct):,} distinct values ({', '.join(distinct[:3]):.60}, …)"
-    if is_continuous(numbers):
-        raise BadInput(f"labels has {some} and is continuous; " + advice(
-            "bins", 'bin it with pandas.cut, or pass the texts to fl.from_texts with kind="regression"'))
-    if len(distinct) > max(MOST_LABELS, len(labels) / 2) or len(distinct) > 2 and (numbers % 1).any():
-        yield f"labels has {some}, and each is a separate class; bin them if they are scores"
     words = [name for name in distinct if not NUMBER.fullmatch(name)]
     odd = words if len(words) <= len(distinct) / 3 else []
     yield from marker_notes(distinct, unlabelled)

@@ -26,6 +26,7 @@ class TextReport(Report):
         notes: What else was dropped, truncated or assumed, in sentences.
         sample: The first training sample, as the model reads it.
         targets: The stretches of it that the model learns to write, or its label.
+        how_read: Sentences on the kind of target and the encoding.
     """
 
     kind: str
@@ -39,6 +40,7 @@ class TextReport(Report):
     notes: tuple[str, ...]
     sample: str
     targets: tuple[str, ...]
+    how_read: tuple[str, ...] = ()
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -55,5 +57,6 @@ class TextReport(Report):
                  f"columns: {', '.join(f'{name} ({role})' for name, role in self.used.items())}",
                  f"clients ({len(self.clients):,}): {clients}" if clients else "the data name no clients",
                  *self.warnings]
-        return "\n".join([*(f"{line[:1].upper()}{line[1:]}." for line in lines), f"Sample: {self.sample!r}",
+        how_read = filter(None, self.how_read)
+        return "\n".join([*(f"{line[:1].upper()}{line[1:]}." for line in lines), *how_read, f"Sample: {self.sample!r}",
                           f"Targets: {', '.join(map(repr, self.targets))}"])

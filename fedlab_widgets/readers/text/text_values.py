@@ -7,15 +7,17 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from ...core.errors import BadInput
+from ..samples.target_kind import CLASSES_IF_ONE
 from ..tables import role_columns
 from ..tables.table import Table
+from ..unlabelled import is_unlabelled
 from .text_corpus import Corpus, structured
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import
 
 
-def settle_numbers(corpus: Corpus, kind: str | None) -> None:
+def settle_numbers(corpus: Corpus, kind: str | None, unlabelled: Any) -> None:
     """If the labels are no classes, turn them into numbers, and drop the texts that lack one. Raises BadInput."""
     if "labels" not in corpus.values or kind == "classification":
         return
@@ -25,10 +27,10 @@ def settle_numbers(corpus: Corpus, kind: str | None) -> None:
         return
     targets = table.frame
     has_several = targets.shape[1] > 1
-    if has_several and kind is None and not corpus.target_names[1:] and _are_class_lists(targets):
+    if has_several and kind in (None, CLASSES_IF_ONE) and not corpus.target_names[1:] and _are_class_lists(targets):
         return
-    kind = role_columns.kind_of_targets(targets, "labels", kind)
-    if kind is None:
+    kind = role_columns.kind_of_targets(targets, "labels", kind, unlabelled)
+    if kind == "classification":
         return
     try:
         numbers = role_columns.as_numbers(targets)
@@ -38,7 +40,8 @@ def settle_numbers(corpus: Corpus, kind: str | None) -> None:
         ) from None
     corpus.kind, corpus.values["labels"] = kind, [*(numbers if has_several else numbers[:, 0])]
     corpus.notes += table.column_notes.values()
-    corpus.drop(np.flatnonzero(~np.isfinite(numbers).all(1)).tolist(), "as their label is missing")
+    lacks_label = ~np.isfinite(numbers).all(1) | is_unlabelled(numbers[:, 0], None if has_several else unlabelled)
+    corpus.drop(np.flatnonzero(lacks_label).tolist(), "as their label is missing")
 
 
 def settle_keys(corpus: Corpus) -> None:

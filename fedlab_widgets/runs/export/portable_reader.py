@@ -8,14 +8,14 @@ PACKAGE = "input_reader"
 # When they are imported, these modules may need only each other, the standard library, NumPy and torch.
 MODULES = {
     "contrib/prompts": "label_scores",
-    "core": "errors identifiers text",
+    "core": "decoding errors identifiers text",
     "core/data": "class_values",
     "drawing": "spreadsheet",
     "readers": "splits user_arrays",
     "readers/features": "saved_backbone",
     "readers/images": "image_files",
-    "readers/tables": "cell_formats csv_encoding csv_layout date_formats party_tables read_table sheet_as_csv table "
-    "table_limits table_schema unpack_table",
+    "readers/tables": "cell_formats csv_layout date_formats party_tables read_table sheet_as_csv table "
+    "table_limits table_schema units unpack_table",
     "readers/text": "byte_texts chat model_folder text_corpus text_formats text_records text_samples text_tokens "
     "tokenizer",
     "runs/export": "model_inputs",

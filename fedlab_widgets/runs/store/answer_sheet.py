@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import json
 from datetime import datetime
 from pathlib import Path
 
 from pydantic import BaseModel, ConfigDict, Field, computed_field
 
+from ...core.decoding import as_utf8
 from ...core.files import write_whole
 from ...drawing.html_table import html_table, tag
 
@@ -70,12 +70,8 @@ class AnswerSheet(BaseModel):
 
     @classmethod
     def from_bytes(cls, content: bytes) -> AnswerSheet:
-        """Parse a file in UTF-8, UTF-16 or Windows-1252. Raises ValueError if it is not an answer sheet."""
-        try:
-            text = content.decode(json.detect_encoding(content))
-        except UnicodeDecodeError:
-            text = content.decode("cp1252")
-        return cls.model_validate_json(text)
+        """Parse a file in any encoding. Raises ValueError if it is not an answer sheet."""
+        return cls.model_validate_json(as_utf8(content, "the answer sheet").utf8)
 
     def contradicts(self, other: AnswerSheet) -> bool:
         """Whether the two cannot be one person's: for some question, neither's tries continue the other's."""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ...core.data.targets import MOST_LABELS
 from ...core.errors import BadInput
 from ...disparity.pid import FEW_GROUPS
+from ...readers.samples.target_kind import target_kind
 from ...readers.tables.frame_columns import counts_rows, kind_of, values_of, words_in
 from ...readers.tables.person_columns import identifies_persons
 from ...readers.tables.table import Table
@@ -14,6 +14,7 @@ from ...readers.tables.table import Table
 if TYPE_CHECKING:
     import pandas as pd  # slow to import, and whoever has no file of their own does without
 
+MOST_LABELS = 50   # in a column that is guessed to hold labels, or whose values a menu offers
 NAMES = {   # words that names of columns are made of
     "prediction": {"prediction", "predictions", "predicted", "pred", "decision", "yhat", "hat", "guess", "answer"},
     "outcome": {"outcome", "label", "target", "truth", "true", "actual", "y", "class", "result", "income", "default",
@@ -50,9 +51,11 @@ def user_column(frame: pd.DataFrame) -> object | None:
 
 
 def task_kind(frame: pd.DataFrame, name: object) -> str:
-    """Regression for a numeric outcome with too many values to be classes, else classification."""
-    numeric = frame[name].dtype.kind in "iuf"
-    return "regression" if numeric and _different(frame[name]) > MOST_LABELS else "classification"
+    """What the readers make of an outcome. If they refuse it, the plan says why."""
+    try:
+        return target_kind(frame[name], str(name))
+    except (BadInput, TypeError):   # lists and the like
+        return "classification"
 
 
 def outcomes(table: Table, name) -> list:

@@ -187,9 +187,11 @@ class YourFile(w.VBox):
                                      name=self.chooser.name, keep_rows=self.keep.value)
 
     def _roles(self) -> dict:
-        target = {"kind": "regression"} if self.kind.value == "regression" else {"favourable": chosen(self.favourable)}
-        if len(self.favourable.options) < 2:   # too many values for classes: the user's choice overrides inference
-            target["kind"] = self.kind.value
+        kind, outcome = self.kind.value, chosen(self.outcome)
+        target = {"kind": kind} if kind == "regression" else {"favourable": chosen(self.favourable)}
+        if kind == "classification" and outcome in self.chooser.frame and kind != guess_columns.task_kind(
+                self.chooser.frame, outcome):
+            target["kind"] = kind   # the user's choice overrides the reader's
         files = self.chooser.table.client   # unless it is excluded, it names the clients
         unused = [files] if files is not None and chosen(self.client) is None else []
         split = dict(self.split.value)

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from ...core.data.targets import MOST_LABELS
 from ...core.errors import BadInput
 from ...parts.task.arrays import Arrays
 from ...parts.task.texts import from_texts
+from ...readers.samples.target_kind import target_kind
 from ...readers.text.tokenizer import portable_name, tokenizer_of
 
 if TYPE_CHECKING:
@@ -32,14 +32,16 @@ def text_column(frame: pd.DataFrame) -> Any:
 
 
 def described(frame: pd.DataFrame, text: Any, target: Any) -> str:
-    """What will be trained. Raises BadInput if these columns cannot be classified."""
+    """What will be trained. Raises BadInput if these columns cannot be used."""
     if target is None or target == text:
         raise BadInput("choose different columns as the Text column and the Target")
     classes = frame[target].nunique()
-    if not 2 <= classes <= MOST_LABELS:
-        raise BadInput(f"the target {target!r} has {classes:,} values; choose a column with 2 to {MOST_LABELS} classes")
+    if classes < 2:
+        raise BadInput(f"the target {target!r} has fewer than two values; choose another column")
+    is_number = target_kind(frame[target], f"the target {target!r}") == "regression"
+    about = "with a number to predict" if is_number else f"in {classes} classes"
     return (
-        f"{frame[text].count():,} texts in {classes} classes; no other column is an input. They are read with the "
+        f"{frame[text].count():,} texts {about}; no other column is an input. They are read with the "
         "pretrained model's tokenizer, usually a download of a few MB."
     )
 

@@ -13,6 +13,7 @@ from ...parts.partition.natural import Natural
 from ...parts.task.arrays import Arrays
 from ...parts.task.base import Task
 from ...parts.task.benchmarks.downloadable import Downloadable
+from ...readers.report import REPORTS
 from ..kit import field_texts
 from ..kit.closing import close_all
 from ..state.settings.choices import Choice
@@ -162,6 +163,6 @@ class TaskField(PartField):
 
 def _about(task: Arrays) -> str:
     """What became of the file, where this process read it."""
-    if getattr(task, "report", None) is not None:
+    if getattr(task, "sha256", None) in REPORTS:
         return f"Your data. {task.report}"
     return f"Your data: {task.shape[0]:,} samples." if task.shape else "Your data."

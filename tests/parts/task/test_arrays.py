@@ -29,8 +29,8 @@ def test_names_and_the_good_label():
     assert fl.from_arrays(X, Y).groups == ("all",) and not fl.from_arrays(X, Y).load().group.any()
 
 
-def test_a_report_is_of_files_and_frames_alone():
-    assert fl.from_arrays(X, Y).report is None
+def test_a_report_says_what_was_read():
+    assert "2 classes" in str(fl.from_arrays(X, Y).report)
     frame = pd.DataFrame({"age": X[:, 0], "paid": Y})
     assert "20 rows were read and 20 are used" in str(fl.from_frame(frame, "paid").report)
 

@@ -19,7 +19,7 @@ def site(seed, n=20):
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:.*(numbers the rows|Windows-1252)")
+@pytest.mark.filterwarnings("ignore:.*(numbers the rows|was read as)")
 @pytest.mark.parametrize("seed", range(3))
 def test_files_of_any_form_give_the_task_of_the_joined_table(seed, tmp_path):
     rng = random.Random(seed)

@@ -200,7 +200,7 @@ def test_partitions_treat_lazy_data_like_tensors(name):
     (X, {}, "from_arrays"), (td.ChainDataset([]), {}, "stream"), (td.Subset(TENSORS, [40]), {}, "sample 40"),
     (Samples(lambda i: (object(), 1)), {}, "no numeric inputs"),
     (Samples(lambda i: {"a": X[i], "b": 1}), {}, "target"), (Samples(lambda i: (X[i], -1)), {}, "contain -1"),
-    (Samples(lambda i: (X[i], np.nan)), {}, "NaN"), (Samples(lambda i: (X[i], 9999 * i)), {}, "regression"),
+    (Samples(lambda i: (X[i], np.nan)), {}, "NaN"), (Samples(lambda i: (X[i], 9999 * (i % 3))), {}, "regression"),
     (Samples(lambda i: (torch.zeros(1, i + 1), 0)), {}, "cannot be batched"),
     (TENSORS, {"test": (X[:, :3], Y)}, "test has inputs of shape"), ([(X, Y), (X, Y)], {}, "clients or sequences"),
     (TENSORS, {"group": Y, "test": TENSORS}, "test_group"), (TENSORS, {"validation": 1}, "validation")])

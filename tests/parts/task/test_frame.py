@@ -131,6 +131,9 @@ def test_too_few_rows_and_too_many_texts():
     with pytest.raises(fl.BadInput, match="'town' has 101 distinct text values .* at most 100"):
         fl.from_frame(many, "y")
     assert fl.from_frame(many[:200], "y", test=0).shape == (200, 100)
+    assert len(fl.from_frame(many, "town").labels) == 101
+    with pytest.raises(fl.BadInput, match="'town' has 101 distinct values .* like an ID"):
+        fl.from_frame(many[1:], "town")
     with pytest.raises(fl.BadInput, match="must be a pandas DataFrame"):
         fl.from_frame([[1]], "y")
 
@@ -148,15 +151,16 @@ def written(path, delimiter, encoding, decimal="."):
 
 @pytest.mark.parametrize("delimiter, encoding, decimal", [
     (",", "utf-8", "."), (";", "latin-1", ","), (";", "utf-8-sig", "."), ("\t", "latin-1", ",")])
-@pytest.mark.filterwarnings("ignore:.*was read as Windows-1252")
 def test_csv_as_people_have_it(tmp_path, delimiter, encoding, decimal):
     path = written(tmp_path / "Größen.csv", delimiter, encoding, decimal)
-    frame = load_table(path).frame
+    named = {} if encoding.startswith("utf") else {"encoding": encoding}   # too few accents for detection
+    frame = load_table(path, **named).frame
     assert list(frame.columns) == ["näme", "höhe", "ok"] and frame["höhe"].tolist() == [i + 0.5 for i in range(12)]
-    pd.testing.assert_frame_equal(frame, load_table(path.read_bytes(), path.name).frame)   # as a page sends it
-    task = fl.from_file(path, "ok", exclude="näme")
+    pd.testing.assert_frame_equal(frame, load_table(path.read_bytes(), path.name, **named).frame)   # as a page sends it
+    task = fl.from_file(path, "ok", exclude="näme", **named)
     assert task.title == "Größen.csv" and task.labels == ("ja", "nein") and task.shape == (12, 1)
-    assert task.made_by == "fl.from_file('Größen.csv', outcome='ok', exclude='näme', name='Größen.csv')"
+    how = ", encoding='latin-1'" if named else ""
+    assert task.made_by == f"fl.from_file('Größen.csv', outcome='ok', exclude='näme'{how}, name='Größen.csv')"
 
 
 def test_commas_in_quotes_do_not_count(tmp_path):

@@ -28,7 +28,7 @@ def disguised(text, rng):
 
 def named(task, role):
     """The client, group or class of each sample."""
-    names = {"client": task.report.clients if task.report else task.clients, "group": task.groups, "y": task.labels}
+    names = {"client": getattr(task.report, "clients", task.clients), "group": task.groups, "y": task.labels}
     return [names[role][i] for i in rows_of(task)[role]]
 
 
@@ -46,6 +46,7 @@ def test_values_keep_their_spelling(seed, tmp_path):
     for i, role in enumerate(truth):
         frame.loc[i, role] = frame.loc[i, "client"] = None   # a sample without a group would be kept
     roles, path = {"sensitive": "group", "client": "client", "exclude": "p", "test": 0}, tmp_path / "table"
+    roles["kind"] = "classification"   # some families would be numbers
     text = frame.to_csv(index=False, sep=rng.choice(",;\t"))
     path.write_bytes(frame.to_parquet() if source == "parquet" else text.encode())
     task = fl.from_frame(frame, "y", **roles) if source == "frame" else fl.from_file(path, "y", **roles)

@@ -104,7 +104,7 @@ def test_bad_files(files, said, tmp_path):
     (["a"], {"labels": "y"}, "labels = 'y' is not a column of the texts; choose from text"),
     ([{"prompt": "a", "reply": "b"}], {}, "no responses"), (["a", "b"], {"labels": [[0, 1], [1]]}, "several values"),
     ({"text": ["a"], "y": ["['x', 'y']"]}, {"labels": "y"}, "several values"),
-    (["a"] * 60, {"labels": [i / 60 for i in range(60)]}, "continuous"),
+    (["a"] * 60, {"labels": [f"n{i}" for i in range(60)], "kind": None}, "like an ID"),
     (["a", "b"], {"labels": [0, 1], "test": (["c"], [-1])}, "test set has no labels"),
     ({"test": ["a"], "validation": ["b"]}, {}, "none is train"),
     ([{"input_ids": [1, 2], "labels": [2, 3]}], {}, "do not match"),

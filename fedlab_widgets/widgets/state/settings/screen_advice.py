@@ -28,6 +28,7 @@ ON_SCREEN: Wordings = {
     "texts": "set Task to Text classification",
     "favourable": "choose it as the Favourable label under “Your file…” in the Dataset menu",
     "kind": "set Task to Regression",
+    "classes": "set Task to Classification",
     "test": "load a folder with a file of training samples and one of test samples, named train and test",
     "join": "Merge the tables into one file, or leave that table out",
     "columns": "rename the columns, or leave that table out",
