@@ -180,7 +180,8 @@ def _read(
 
 
 def _training_files(path: Path, test: Any, validation: Any) -> tuple[Path, list[File]]:
-    folder, files = (path, files_in(path)) if path.is_dir() else (path.parent, [(path.name,)])
+    folder = path if path.is_dir() else path.parent
+    files: list[File] = files_in(path) if path.is_dir() else [(path.name,)]
     if not files or splits.is_share(test) and splits.is_share(validation):
         return folder, files
     kept = splits.training_files([folder.joinpath(*file) for file in files], test, validation)

@@ -98,7 +98,7 @@ def _headers(sources: Sequence[Source]) -> tuple[dict[int, Header], dict[int, st
 def _shape(headers: Sequence[Header], options: ReadOptions) -> tuple[int, ...]:
     """The channels, height and width that all images get."""
     sizes = {header.size for header in headers}
-    own = [*sizes][0] if len(sizes) == 1 and max(*sizes) <= SIDE else (SIDE, SIDE)
+    own = [*sizes][0] if len(sizes) == 1 and max(max(sizes)) <= SIDE else (SIDE, SIDE)
     colour = not all(header.grey for header in headers) if options.colour is None else options.colour
     return 3 if colour else 1, *(options.size or own)
 
