@@ -17,6 +17,7 @@ from . import mixed_precision, plain_path
 from .data.client_data import Data, Shards
 from .data.lazy_inputs import LazyInputs
 from .errors import BadInput
+from .failing_views import reshape_failing_views
 from .fast.batched_mlp import Stack
 from .fast.conv_net import ConvNet, channels_last, needs_channels_first
 from .fast.decoder import FusedDecoder
@@ -77,6 +78,7 @@ class World:
     buffers: dict[str, Tensor] | None = None   # the current buffers of the client that is training, once they change
     traced: Traced | None = None          # on the plain path: explicit passes that replace the module's, and autograd
     channels_last: nn.Module | None = None   # on the plain path: `net`, if it may run in that memory format
+    reshapes_views: bool = False          # whether it then needs `reshape` in place of `view`
     trains_all_statistics: bool = False   # pretrained running statistics too, as in some stored runs
     half: torch.dtype = torch.bfloat16
     # On a GPU or under DP-SGD, clients on the plain path may still be stacked; `obstacle` says why they are not.
@@ -288,6 +290,8 @@ class World:
         for weight in () if self.channels_last is None else model.parameters():
             if weight.requires_grad:   # frozen weights may be shared with other copies
                 weight.data = channels_last(weight.data)
+        if self.channels_last is not None and self.reshapes_views:
+            reshape_failing_views(model)
         return model
 
     def module(self, w: Tensor, train: bool = False, share_frozen: bool = True) -> nn.Module:

@@ -125,15 +125,17 @@ RELATIVES = {
     "lenet, no dropout": ("conv", lambda: lenet(classic, drop=nn.Identity())),
     "lenet, hook": ("plain", lambda: hooked(lenet(pooled), "one")),
     "lenet, branch on values": ("plain", lambda: lenet(lambda m, x: pooled(m, x / 2 if x.max() > 3 else x))),
-    "lenet, flipped in train mode": ("plain", lambda: lenet(lambda m, x: pooled(m, x.flip(3) if m.training else x))),
-    "lenet, frozen layer": ("plain", lambda: frozen(lenet(pooled), "one")),
+    "lenet, flipped in train mode": ("channels last", lambda: lenet(lambda m, x: pooled(m, x.flip(3) if m.training else x))),
+    "lenet, frozen layer": ("channels last", lambda: frozen(lenet(pooled), "one")),
     "resnet": ("channels last", resnet),
     "resnet, train mode only": ("channels last", lambda: resnet(lambda m, x: x.mean((2, 3)) * (1 + m.training))),
     "resnet, frozen stem": ("channels last", lambda: frozen(resnet(), "stem")),
     "resnet, layer used twice": ("channels last", lambda: resnet(lambda m, x: m.conv(x).mean((2, 3)))),
-    "resnet, view": ("plain", lambda: resnet(lambda m, x: x.view(-1, 36), 36)),
-    "resnet, view in eval mode": ("plain", lambda: resnet(
+    "resnet, view": ("channels last", lambda: resnet(lambda m, x: x.view(-1, 36), 36)),
+    "resnet, view in eval mode": ("channels last", lambda: resnet(
         lambda m, x: x.flatten(1) if m.training else x.view(-1, 36), 36)),
+    "resnet, writing through a view": ("plain", lambda: resnet(
+        lambda m, x: (y := 1 * x, y.view(-1, 36).mul_(2))[0].flatten(1), 36)),
     "resnet, view in a rare branch": ("plain", lambda: resnet(
         lambda m, x: x.view(-1, 36) if x.max() > 9 else x.flatten(1), 36)),
     "resnet, hook": ("plain", lambda: hooked(resnet(), "conv")),

@@ -69,7 +69,7 @@ DISTINCT = [
     "mlp, dropout in eval mode", "mlp, hook", "mlp, branch in a try block", "mlp, branch on the batch size",
     "mlp, branch on a coin", "mlp, weights changed in forward", "mlp, custom backward", "mlp, layer used twice",
     "mlp, frozen layer", "lenet", "lenet, channel dropout", "lenet, average pools", "lenet, no dropout", "resnet",
-    "resnet, view in a rare branch", "lstm"]
+    "resnet, view", "resnet, writing through a view", "resnet, view in a rare branch", "lstm"]
 
 
 @pytest.mark.slow
@@ -125,7 +125,7 @@ def test_fairness(fairness):
 def test_negative_log_likelihood_is_cross_entropy_only_after_a_log_softmax():
     assert_equals_plain(experiment("lenet, channel dropout", loss=nn.NLLLoss()), "traced")
     assert_equals_plain(experiment("mlp, log-softmax", loss=nn.NLLLoss()), "fused")
-    assert_equals_plain(experiment("lenet", loss=nn.NLLLoss()), "plain")
+    assert_equals_plain(experiment("lenet", loss=nn.NLLLoss()), "channels last")
 
 
 def test_masks_drawn_layer_by_layer(monkeypatch):

@@ -31,27 +31,35 @@ class _NoBranches(TorchFunctionMode):
         return func(*args, **kwargs or {})
 
 
-def allows_channels_last(world: World, x: Any, y: Tensor) -> bool:
-    """Whether the model has convolutions, does not branch on values, and gives the same results in both formats.
+def in_fastest_format(world: World) -> World:
+    """A world on the plain path, with the channels-last format if its model gives the same results in that.
 
-    It does not if it calls `view` on a feature map, or if dropout would pick other elements of one.
-
-    Args:
-        world: A world on the plain path.
-        x: The inputs of a trial batch.
-        y: Its targets.
+    The model must not branch on values, and its dropout must pick the same elements of a feature map.
     """
-    if not any(isinstance(layer, nn.Conv2d) and layer.weight.requires_grad for layer in world.net.modules()) or any(
-            isinstance(layer, torch.jit.ScriptModule) for layer in world.net.modules()):   # its branches are hidden
+    if not _has_suitable_layers(world.net):
+        return world
+    exact, batch = replace(world, mixed=False), world.trial_batch()   # 16-bit rounding would hide a difference
+    for reshapes in (False, True):   # the second costs a little time at every operation
+        converted: dict[str, Any] = {"channels_last": world.net, "reshapes_views": reshapes}
+        with suppress(Exception):
+            agrees = _agree(_results(replace(exact, **converted), *batch), _results(exact, *batch))
+            return replace(world, **converted) if agrees else world
+    return world
+
+
+def _has_suitable_layers(net: nn.Module) -> bool:
+    if not any(isinstance(layer, nn.Conv2d) and layer.weight.requires_grad for layer in net.modules()):
         return False
-    if any(needs_channels_first(weight, layer.stride if isinstance(layer, nn.Conv2d) else None)
-           for layer in world.net.modules() for weight in layer.parameters(recurse=False)):
+    if any(isinstance(layer, torch.jit.ScriptModule) for layer in net.modules()):   # its branches are hidden
         return False
-    with suppress(Exception):
-        found, expected = _results(replace(world, channels_last=world.net), x, y), _results(world, x, y)
-        return all(bool((a - b).norm() <= tolerance * b.norm()) for a, b, tolerance in zip(
-            found, expected, (OUTPUT_TOLERANCE, OUTPUT_TOLERANCE, GRADIENT_TOLERANCE), strict=True))
-    return False
+    return not any(needs_channels_first(weight, layer.stride if isinstance(layer, nn.Conv2d) else None)
+                   for layer in net.modules() for weight in layer.parameters(recurse=False))
+
+
+def _agree(found: list[Tensor], expected: list[Tensor]) -> bool:
+    tolerances = OUTPUT_TOLERANCE, OUTPUT_TOLERANCE, GRADIENT_TOLERANCE
+    return all(bool((a - b).norm() <= tolerance * b.norm())
+               for a, b, tolerance in zip(found, expected, tolerances, strict=True))
 
 
 def _results(world: World, x: Any, y: Tensor) -> list[Tensor]:

@@ -26,7 +26,7 @@ from ...core.user_code.module_copy import copy_module, first_changed, has_hooks
 from ...core.user_code.user_errors import user_traceback
 from ...core.world import TRIAL_BATCH, World
 from ...parts.net.language_model import language_model
-from .memory_format import allows_channels_last
+from .memory_format import in_fastest_format
 
 BATCH = TRIAL_BATCH    # samples of the first trial client; the second has a short batch
 SHORT_BATCH = 3
@@ -101,7 +101,7 @@ def probed(world: World, custom: bool) -> World:
                 STATEFUL: custom and _has_changed(world.net, model, tensors=False),
                 LARGE: world.layout.total > UNTRIED}
             return replace(world, obstacle=next((reason for reason, holds in obstacles.items() if holds), ""))
-        if world.mixed or not learns or world.layout.total > UNTRIED:
+        if not learns or world.layout.total > UNTRIED:
             return world
         if layers is not None:
             traced = replace(world, traced=Traced(world.net, type(world.task), layers, as_stack(layers, world.layout)))
@@ -111,8 +111,7 @@ def probed(world: World, custom: bool) -> World:
             world = replace(world, weighted_passes=_weighted_passes(world))
         if hooks or shared or custom and _has_changed(world.net, model, tensors=False):
             return world
-        allowed = allows_channels_last(world, *world.trial_batch())
-        return replace(world, channels_last=world.net) if allowed else world
+        return in_fastest_format(world)
 
 
 def _with_input_type(world: World) -> World:
