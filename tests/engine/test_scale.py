@@ -136,6 +136,22 @@ def wide(monkeypatch):
     return {"task": task, "net": fl.MLP(hidden=(8192, 1) * 4), "schedule": fl.Synchronous()}
 
 
+def test_a_robust_aggregator_gets_one_matrix_which_must_fit(monkeypatch):
+    class Counting(fl.Aggregate):
+        def finish(self, total, weights, expected):
+            batches.append([*map(len, total)])
+            return torch.cat(total).mean(0)
+
+    batches = []
+    e = small(partition=fl.IID(clients=40), schedule=fl.Synchronous(), net=fl.MLP(hidden=(1000,)), rounds=1)
+    list(fl.stream(e.changed(aggregate=Counting())))
+    assert batches[-1] == [40]
+    monkeypatch.setattr(memory_check, "free", lambda device: 39 * 4 * 75_010)   # bytes of 39 updates
+    ready(e, fl.OneByOne(), "cpu")
+    with pytest.raises(fl.BadInput, match="40 updates"):
+        ready(e.changed(aggregate=fl.Median()), fl.OneByOne(), "cpu")
+
+
 def test_a_client_larger_than_memory(wide, tmp_path):
     """3 200 are no test rows, 2 560 of them not held out: 4 bytes x (1 + 65 546) x 2 560 = 671 MB."""
     e = small(**wide, partition=fl.IID(clients=1), local=fl.SGD(batch=None))

@@ -91,7 +91,7 @@ class Reputation(Delegating):
             {"sizes": torch.tensor(first.sizes), "ranks": torch.tensor(first.kind is Kind.RANKS)})
 
     def combine(self, world, total, weights, expected, cohort, mine):
-        x, sizes, ranks = gathered(total), mine.shared["sizes"], bool(mine.shared["ranks"])
+        x, sizes, ranks = gathered(total).clone(), mine.shared["sizes"], bool(mine.shared["ranks"])
         update = x[:, :int(sizes.sum())]
         if self.clip is not None and not ranks:
             update.mul_(shrink(norms(update), self.clip)[:, None].to(x))

@@ -8,12 +8,12 @@ import torch
 from torch import Tensor
 
 BLOCK = 16   # clients folded at a time, whatever the chunk
-WIDE = 1 << 24   # coordinates from which an update is folded as soon as it arrives
+BLOCK_BYTES = 1 << 24   # fewer are folded if they would take more
 
 
-def block_size(width: int) -> int:
-    """How many updates of this width are folded at a time. Sixteen of a language model would fill the memory."""
-    return 1 if width >= WIDE else BLOCK
+def block_size(update_bytes: int) -> int:
+    """How many updates of this size are folded at a time."""
+    return min(max(BLOCK_BYTES // max(update_bytes, 1), 1), BLOCK)
 
 
 def blocks(rows: Iterator[Tensor], size: int = BLOCK) -> Iterator[Tensor]:
@@ -37,3 +37,13 @@ def blocks(rows: Iterator[Tensor], size: int = BLOCK) -> Iterator[Tensor]:
             held = [some[whole:].clone()]   # a view would keep the whole chunk
     if held:
         yield torch.cat(held)
+
+
+def one_matrix(placed: Iterator[tuple[slice, Tensor]], rows: int) -> Iterator[tuple[slice, Tensor]]:
+    """Blocks with their places as one block of so many rows. Unlike `torch.cat`, it never holds them twice."""
+    matrix = None
+    for span, block in placed:
+        matrix = block.new_empty(rows, *block.shape[1:]) if matrix is None else matrix
+        matrix[span] = block
+    if matrix is not None:
+        yield slice(0, rows), matrix

@@ -42,6 +42,8 @@ def for_weights(net: Net, layout: Layout, dtype: torch.dtype, device: torch.devi
 def for_run(plan: Plan, executor: Executor) -> None:
     """Raises BadInput where a step of the largest client cannot fit, or what clients remember."""
     _for_a_step(plan, executor)
+    if plan.experiment.aggregate._keeps_updates:
+        _for_updates(plan)
     if has_confusion_matrix(plan.world.data, len(plan.evaluation_clients)):
         _for_a_reading(plan)
     e, clients, tables = plan.experiment, plan.world.clients, tables_of(begin(plan))
@@ -93,6 +95,16 @@ def _for_a_step(plan: Plan, executor: Executor) -> None:
         raise BadInput(f"local.batch = {batch or 'full batch'} does not fit: a step of {who} on {rows:,} samples "
                        f"needs at least {size(need)}, but only {size(there)} of memory is free on {world.device}; use "
                        f"{', '.join([*less, *['executor=fl.OneByOne()'] * (together > 1)])} or a smaller model")
+
+
+def _for_updates(plan: Plan) -> None:
+    world, count = plan.world, math.ceil(plan.participation.sampled)
+    each = world.dtype.itemsize * plan.meant.width
+    need, there = (count + COPIES) * each, free(world.device)
+    if need > there:
+        raise BadInput(f"aggregate = {plan.experiment.aggregate._title} does not fit: it holds all {count:,} updates "
+                       f"of a round, which take {size(need)}, but only {size(there)} of memory is free on "
+                       f"{world.device}; use fewer clients per round, a smaller model or aggregate=fl.Mean()")
 
 
 def _for_tokens(world: World, longest: int, rows: int, trial_bytes: int, together: int) -> None:

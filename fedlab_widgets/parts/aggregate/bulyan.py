@@ -16,7 +16,7 @@ class Bulyan(Aggregate):
     Maps updates [C, D] to [D]. Krum is applied C - 2f times, each time to the remaining updates (with correspondingly
     fewer neighbours, but at least one). In each coordinate, the C - 4f selected values closest to their median are
     averaged. Tolerates f Byzantine clients per round and requires 4f + 3 updates; in a round with fewer, f is reduced.
-    With f = 0 it is the mean. Aggregation weights are ignored. Memory: three copies of the updates and C² distances in
+    With f = 0 it is the mean. Aggregation weights are ignored. Memory: two copies of the updates and C² distances in
     float64.
 
     Raises BadInput if too few updates are expected per round, and warns of more than f malicious clients.

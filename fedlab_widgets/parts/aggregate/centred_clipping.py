@@ -38,7 +38,7 @@ class CentredClipping(Aggregate):
         return PartState(shared={"last": torch.zeros(space.width, dtype=world.dtype, device=world.device)})
 
     def combine(self, world, total, weights, expected, cohort, mine):
-        away, v = row_math.gathered(total), 0
+        away, v = row_math.gathered(total).clone(), 0
         move = mine.shared["last"]
         for _ in range(self.steps):
             v, away = v + move, away.sub_(move)   # row_i - v

@@ -16,7 +16,7 @@ class FLTrust(Aggregate):
 
     Maps updates [C, D] to [D]. With g the update of the client `trusted`, every other update x is rescaled to the norm
     of g and gets the weight `max(0, cos(x, g))`. If all weights are zero, the result is g. Any number of the other
-    clients may be malicious. Aggregation weights are ignored. Memory: two copies of the updates.
+    clients may be malicious. Aggregation weights are ignored. Memory: C × D values.
 
     Raises BadInput if the trusted client does not exist, is malicious, or may miss a round.
 

@@ -13,7 +13,7 @@ class GeometricMedian(Aggregate):
     Maps updates x [C, D] with weights a [C] to z [D]. Starting from the mean, it repeats the smoothed Weiszfeld step `z
     = sum_i b_i x_i / sum_i b_i` with `b_i = a_i / max(nu, |x_i - z|)` until a step is shorter than `tolerance` times
     the median distance. Iterations use only the C² pairwise distances, so their number hardly affects the cost.
-    Requires an honest majority. Memory: two copies of the updates.
+    Requires an honest majority. Memory: C × D values.
 
     Raises no errors of its own. Warns if half or more of the clients are expected to be malicious.
 

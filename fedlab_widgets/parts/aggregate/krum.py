@@ -18,7 +18,7 @@ class Krum(Aggregate):
     Maps updates [C, D] to [D]. An update's score is the sum of its squared distances to its C - f - 2 nearest
     neighbours. Krum returns the update with the lowest score; Multi-Krum averages the `select` lowest, at most C - f.
     Tolerates f Byzantine clients per round and requires 2f + 3 updates; in a round with fewer, f is reduced, and one or
-    two updates are averaged. Aggregation weights are ignored. Memory: two copies of the updates and C² distances in
+    two updates are averaged. Aggregation weights are ignored. Memory: C × D values and C² distances in
     float64.
 
     Raises BadInput if too few updates are expected per round, and warns of more than f malicious clients.

@@ -16,7 +16,7 @@ class MeanAroundMedian(Aggregate):
     Maps updates [C, D] to [D]. In each coordinate, the f values furthest from the median are dropped, on either side;
     of two equally distant values the smaller is kept. This drops half as many values as the trimmed mean. Tolerates f
     Byzantine clients per round and requires 2f + 1 updates; in a round with fewer, f is reduced. Aggregation weights
-    are ignored. Memory: three copies of the updates.
+    are ignored. Memory: two copies of the updates.
 
     Raises BadInput if too few updates are expected per round, and warns of more than f malicious clients.
 

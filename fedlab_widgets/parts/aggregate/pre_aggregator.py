@@ -93,7 +93,7 @@ class Before(Delegating):
     def combine(self, world, total, weights, expected, cohort, mine):
         if self.by_row:
             return self.then.combine(world, total, weights, expected, cohort, mine)
-        x, weights = self.mix(world, gathered(total), weights, cohort)
+        x, weights = self.mix(world, gathered(total).clone(), weights, cohort)
         return self.then.combine(world, self.then.fold(None, x, weights), weights, expected, cohort[:len(x)], mine)
 
     def warning(self, count):

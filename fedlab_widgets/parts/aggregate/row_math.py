@@ -14,13 +14,13 @@ WIDE = 1024   # columns taken at a time: with a hundred rows they stay in the ca
 
 
 def gathered(total: list[Tensor]) -> Tensor:
-    """The blocks of a round as one tensor of rows [C, D], a new one: it may be written on.
+    """The blocks of a round as one tensor of rows [C, D], which must not be modified.
 
     What is beyond FAR, or no number, becomes FAR: a row like any other that lies too far away. Left as it is, it would
     spoil every sum, also where its weight is zero. Where half of the rows or more are not finite, it is training that
     fails, not somebody who lies: they stay, so that the run ends and says so.
     """
-    rows = torch.cat(total)
+    rows = total[0] if len(total) == 1 else torch.cat(total)
     low, high = rows.aminmax()
     if low >= -FAR and high <= FAR or 2 * int(rows.isfinite().all(1).sum()) <= len(rows):
         return rows

@@ -14,8 +14,7 @@ class TrimmedMean(Aggregate):
     """Average each coordinate without its f largest and f smallest values.
 
     Maps updates [C, D] to [D]. Tolerates f Byzantine clients per round and requires 2f + 1 updates; in a round with
-    fewer, f is reduced so that at least one value remains. Aggregation weights are ignored. Memory: two copies of the
-    updates.
+    fewer, f is reduced so that at least one value remains. Aggregation weights are ignored. Memory: C × D values.
 
     Raises BadInput if too few updates are expected per round, and warns of more than f malicious clients.
 

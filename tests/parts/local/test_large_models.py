@@ -81,7 +81,7 @@ def test_the_path_for_large_models_gives_the_same_weights(method, monkeypatch):
     plan = plan_of(on_digits(method))
     small, said = toy.run(plan, 2)
     monkeypatch.setattr(large_tensors, "LARGE", 10)
-    monkeypatch.setattr(row_blocks, "WIDE", 1)
+    monkeypatch.setattr(row_blocks, "BLOCK_BYTES", 1)
     large, again = toy.run(plan, 2)
     torch.testing.assert_close(large.model, small.model, rtol=0, atol=1e-10)
     assert again[-1]["train_loss"] == pytest.approx(said[-1]["train_loss"], abs=1e-10)
