@@ -125,7 +125,8 @@ RELATIVES = {
     "lenet, no dropout": ("conv", lambda: lenet(classic, drop=nn.Identity())),
     "lenet, hook": ("plain", lambda: hooked(lenet(pooled), "one")),
     "lenet, branch on values": ("plain", lambda: lenet(lambda m, x: pooled(m, x / 2 if x.max() > 3 else x))),
-    "lenet, flipped in train mode": ("channels last", lambda: lenet(lambda m, x: pooled(m, x.flip(3) if m.training else x))),
+    "lenet, flipped in train mode": ("channels last", lambda: lenet(
+        lambda m, x: pooled(m, x.flip(3) if m.training else x))),
     "lenet, frozen layer": ("channels last", lambda: frozen(lenet(pooled), "one")),
     "resnet": ("channels last", resnet),
     "resnet, train mode only": ("channels last", lambda: resnet(lambda m, x: x.mean((2, 3)) * (1 + m.training))),
