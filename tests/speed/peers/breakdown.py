@@ -42,7 +42,7 @@ def operators(name, data):
 if __name__ == "__main__":
     warnings.simplefilter("ignore", UserWarning)
     for name in sys.argv[1:] or WORKLOADS:
-        data = make_data(name)
+        data = make_data(WORKLOADS[name])
         list(fl.stream(experiment(name, WORKLOADS[name]._replace(rounds=1), data), device="cpu"))
         print(f"{name}:", ", ".join(f"{phase} {seconds:.2f} s" for phase, seconds in phases(name, data).items()))
         print("   ", ", ".join(f"{operator} {share:.0%}" for operator, share in operators(name, data)), flush=True)

@@ -107,7 +107,7 @@ def main():
         log = arguments.log or Path(folder) / "log.jsonl"
         log.touch()
         for name in arguments.workloads if arguments.repeats else ():
-            torch.save(make_data(name), Path(folder) / f"{name}.pt")
+            torch.save(make_data(WORKLOADS[name]), Path(folder) / f"{name}.pt")
         for contender in arguments.only * arguments.repeats:
             for result in measure(contender, arguments.workloads, arguments.venvs.absolute(), Path(folder)):
                 print(json.dumps(result), file=sys.stderr, flush=True)

@@ -116,9 +116,9 @@ WORKLOADS = {"mlp": Workload(MLP, (1, 28, 28), 600, 2000, 10, 0.05, 20),
              "dp-sgd": Workload(StridedCNN, (1, 28, 28), 12_000, 2000, 240, 0.25, 3, clients=1)}
 
 
-def make_data(name):
+def make_data(work):
     """Inputs [clients, samples, ...] and labels, then the test set: noisy class prototypes, or repeated tokens."""
-    work, generator = WORKLOADS[name], torch.Generator().manual_seed(0)
+    generator = torch.Generator().manual_seed(0)
     count = work.clients * work.samples
     if work.model is LSTM:
         x = torch.randint(TOKENS, (count + work.test, CONTEXT), generator=generator)
