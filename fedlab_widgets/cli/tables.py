@@ -50,7 +50,7 @@ def table(run: Run, console: Console) -> None:
                   soft_wrap=True)
     if changes := described(run.events):
         console.print(Text(f"It is a branch: {changes}."), soft_wrap=True)
-    if automatic := headline.automatic_values(e):
+    if automatic := headline.automatic_values(run):
         console.print(Text(automatic), soft_wrap=True)
     if why := headline.early_stop(run):
         console.print(Text(f"Ended early: {why}."), soft_wrap=True)

@@ -226,7 +226,7 @@ def _reading(plan: Plan, state: RunState) -> float:
         slow_readings(e, replace(tables, is_last=False), 0)
         slow = time.perf_counter() - start - quick
     rounds = max(e.rounds - e.evaluate.start + 1, 0)
-    seconds = quick * (rounds // e.evaluate.every + 1) + slow * (rounds // SLOW_METRICS_INTERVAL + 1)
+    seconds = quick * (rounds // plan.evaluation_interval + 1) + slow * (rounds // SLOW_METRICS_INTERVAL + 1)
     if not always:
         start = time.perf_counter()
         measure(plan, state)

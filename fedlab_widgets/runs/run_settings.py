@@ -102,10 +102,12 @@ def _model_size(plan: Plan) -> Settings:
 
 def _metrics(plan: Plan) -> Settings:
     metrics = plan.world.task.scoring(plan.world.data)
+    is_raised = plan.evaluation_interval > plan.experiment.evaluate.every
     return {
         "directions": {metric.name: metric.higher_is_better for metric in metrics if metric.function is None},
         "metrics": [metric.name for metric in metrics],
         **scoring_record(plan),
+        **({"automatic_interval": plan.evaluation_interval} if is_raised else {}),
     }
 
 

@@ -174,9 +174,12 @@ class Comparison:
 def _over_seeds(run: Run, name: str, x: str, curve: Callable[[Run, str], list[float]]) -> list[dict[str, Any]]:
     """For each evaluated round, the mean and sample standard deviation over the seeds that reached it."""
     by_round: dict[int, list[tuple[float, float]]] = {}
+    longest = max(seed._automatic_interval for seed in (run, *run.replicates))   # their partitions may decide it
     for seed in (run, *run.replicates):
+        has_more = seed._automatic_interval < longest and name not in TOTALS
         for row, at, value in zip(seed.rows, positions(seed, x), curve(seed, name), strict=False):
-            if math.isfinite(value):
+            is_shared = not has_more or row["round"] % longest == 0 or row["round"] in (1, len(seed.rows))
+            if math.isfinite(value) and is_shared:
                 by_round.setdefault(row["round"], []).append((at, value))
     return [{AXES[x][0]: fmean(at for at, _ in seeds), "round": round, "mean": fmean(v for _, v in seeds),
              "std": stdev(v for _, v in seeds) if len(seeds) > 1 else math.nan, "n": len(seeds)}

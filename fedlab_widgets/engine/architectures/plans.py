@@ -83,7 +83,8 @@ class MixedPlan(Plan):
                         sent=layout.columns((*patterns, *map(glob.escape, withheld)), outside=True))
         one = Architecture(e, world, e.local.gives(world), e.local.meant(world), self.ledger, 0.0, liars, panel, (),
                            buffers.columns(e, world, True), buffers.columns(e, world, False), kind, columns)
-        return replace(one, expected=one.participation.total_weight(world, e.aggregate), is_compared=self.is_compared)
+        return replace(one, expected=one.participation.total_weight(world, e.aggregate), is_compared=self.is_compared,
+                       evaluation_interval=self.evaluation_interval)
 
     def parts(self) -> Iterator[tuple[str, Any]]:
         return ((path, part) for path, part in super().parts() if path == "net" or path.startswith(COMMON))

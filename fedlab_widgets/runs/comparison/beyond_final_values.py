@@ -26,7 +26,9 @@ def convergence(pairs: Sequence[Pair], quality: Effect) -> Effect | None:
     """The rounds until the worst final score is first reached, if they clearly differ although that score does not."""
     metric = quality.metric
     curves = [pair.curves(metric.name) for pair in pairs]
-    is_comparable = all(len(first) > MIN_EVALUATIONS and first.keys() == second.keys() for first, second in curves)
+    is_comparable = all(max(first, default=0) == max(second, default=0) for first, second in curves)
+    curves = [(_within(first, second), _within(second, first)) for first, second in curves]
+    is_comparable &= all(len(first) > MIN_EVALUATIONS for first, _ in curves)
     if quality.direction or metric.higher_is_better is None or not is_comparable:
         return None
     sign = 1 if metric.higher_is_better else -1
@@ -50,6 +52,11 @@ def convergence(pairs: Sequence[Pair], quality: Effect) -> Effect | None:
         effect = replace(effect, limits=(max(effect.limits[0], -longest), min(effect.limits[1], longest)))
     fewer, more = sorted((effect.before, effect.after))
     return effect if effect.direction and more >= LEAST_SLOWDOWN * fewer else None
+
+
+def _within(curve: Curve, other: Curve) -> Curve:
+    """A run that is evaluated more often would seem to reach a score earlier."""
+    return {round: value for round, value in curve.items() if round in other}
 
 
 def _first_round(curve: Curve, target: float, sign: int) -> float:

@@ -85,9 +85,12 @@ def seeds(run: StoredRun) -> str:
     return f"Over {len(final)} seeds the {which} test {metric.label} is {values} (standard deviation)"
 
 
-def automatic_values(e: Experiment) -> str:
+def automatic_values(run: StoredRun) -> str:
     """What the settings that are "auto" came to, as a sentence, or an empty string."""
-    values = ", ".join(f"{path} = {value}" for path, value in e.automatic.items())
+    automatic = run.experiment.automatic
+    if (interval := run._automatic_interval) > 1:
+        automatic["evaluate.every"] = interval
+    values = ", ".join(f"{path} = {value}" for path, value in automatic.items())
     return f"Automatic values: {values}." if values else ""
 
 
@@ -115,7 +118,7 @@ def html(run: StoredRun, notes: Sequence[str]) -> str:
     if "writing" in run.views:
         drawn += page({"writing": run.views["writing"]})
     drawn += "".join(f"<p><small>Note: {escape(note)}.</small></p>" for note in notes)
-    place = f"{escape(automatic_values(run.experiment))} Run folder: <code>{escape(str(run.path))}</code>"
+    place = f"{escape(automatic_values(run))} Run folder: <code>{escape(str(run.path))}</code>"
     return f'<div style="max-width:46rem"><p>{escape(" ".join(filter(None, said)))}</p>{drawn}<p>{place}</p></div>'
 
 

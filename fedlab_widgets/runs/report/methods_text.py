@@ -234,6 +234,8 @@ def _results(runs, start):
     if n and run.experiment.partition.splits_columns:
         validation = f"the clients shared {n:,} validation samples"
     yield f"{metric.title} was measured on the {start.test_rows:,} test {units}{averaged}; {validation}."
+    if (interval := max(each._automatic_interval for each in runs)) > 1:
+        yield f"The model was evaluated after the first round, every {interval:,} rounds, and at the end."
     when = f"After round {last['round']:.0f}"
     if run.selected_round:
         rounds = listed(f"{end['round']:.0f}" for end in ends)

@@ -48,6 +48,7 @@ from ...parts.task.arrays import has_rows
 from ...stored.revisions import Change
 from .about import About
 from .lineage import branchings, experiment_in
+from .placement import last_settings
 from .run_folder import BEST, SNAPSHOT, SPEC, RunFolder
 from .supplied_objects import supplied
 from .tables import add_privacy, add_validation_results, client_table, history_rows, with_standard_columns
@@ -166,6 +167,11 @@ class StoredRun:
         """The majority-class baseline: the accuracy of always predicting the most frequent test label."""
         start = self._first_start()
         return start.majority if start else math.nan
+
+    @property
+    def _automatic_interval(self) -> int:
+        """The rounds between evaluations if "auto" has chosen them, and otherwise 1."""
+        return last_settings(self.events).get("automatic_interval", 1)
 
     # The round that is reported
 

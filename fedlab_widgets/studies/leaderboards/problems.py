@@ -65,7 +65,7 @@ class Challenge:
         """The standard setting with the first reported seed, evaluated only in the rounds that are scored."""
         setting = SETTINGS[self.name]
         clients = max(setting.stated_clients or 0, setting.evaluate.clients)   # tuning needs all validation samples
-        evaluate = Evaluation(start=max(setting.rounds - self.evaluations + 1, 1), clients=clients,
+        evaluate = Evaluation(every=1, start=max(setting.rounds - self.evaluations + 1, 1), clients=clients,
                               readings=(Accuracy(), Gaps()), record_updates=False,
                               test_personalised="never" if self.personalised else "end")
         return setting.changed(seed=1, evaluate=evaluate)
