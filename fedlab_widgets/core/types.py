@@ -340,6 +340,8 @@ class Tables:
     # For `Evaluate.later`: whether training ends here, and the `PersonTable` of `counts` if persons repeat.
     is_last: bool = field(default=True, kw_only=True)
     persons: Any = field(default=None, kw_only=True)
+    # Each "validation" and "test" sample's result, in batches, if the evaluation has kept them.
+    _results: dict[str, list] = field(default_factory=dict, kw_only=True, repr=False)
 
 
 Stop = Callable[[], bool]

@@ -52,6 +52,7 @@ class Evaluator:
         }
         tested = (number for number, metrics in self._history.items() if metrics.get("loss") is not None)
         self._samples_of_best: dict[str, Any] | None = None
+        self._latest: Tables | None = None
         self.schedule = EvaluationSchedule(monitor, tested)
 
     def measure(self) -> Measurement | None:
@@ -62,6 +63,7 @@ class Evaluator:
         """
         driver = self._driver
         number = driver.state.round
+        self._latest = None
         if not driver.plan.read_after(number):
             return None
         with (
@@ -70,7 +72,7 @@ class Evaluator:
             driver.seeded("evaluation", number),
             driver.guard(driver.plan),
         ):
-            tables = with_plain_fallback(driver, number, self._tables)
+            self._latest = tables = with_plain_fallback(driver, number, self._tables)
             if not self.schedule.includes_client_tests(driver.plan, number):
                 return Measurement(tables, None)
             return Measurement(tables, tables.client_tests or with_plain_fallback(driver, number, self._client_tests))
@@ -151,7 +153,7 @@ class Evaluator:
             driver.seeded("evaluation", driver.state.round),
             determinism(driver.plan),
         ):
-            return sample_results(driver.plan, driver.state)
+            return sample_results(driver.plan, driver.state, self._latest)
         return None
 
     def _client_tests(self) -> ClientTests | None:
