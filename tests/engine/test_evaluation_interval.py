@@ -50,7 +50,7 @@ def test_the_interval_follows_the_multiplications_of_the_model():
 
     small, large = (planned(standard(torch.ones(700, 1, 20, 20), net=net(width))) for width in (4, 64))
     assert interval._multiplications(small.world) == 18**2 * 40 + 16**2 * 148 + 10
-    assert (small.evaluation_interval, large.evaluation_interval) == (1, 4)  # 2.9e9 multiplications
+    assert (small.evaluation_interval, large.evaluation_interval) == (1, 2)  # 2.9e9 multiplications
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
     from ..plan import Plan
 
-CHEAP = 10**9  # multiplications per round that nobody waits for
+CHEAP = 2 * 10**9  # multiplications per round that nobody waits for; the default model on MNIST needs half
 LAYERS = (nn.Linear, nn.modules.conv._ConvNd, nn.RNNBase)
 
 
