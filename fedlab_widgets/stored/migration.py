@@ -34,8 +34,8 @@ def migrated(spec: Any, custom_parts: Collection[str] | None = None) -> Any:
         custom_parts: The user's parts, which keep their keys, if the spec does not list them.
 
     Example:
-        >>> migrated({"schema": 1, "attack": {"part": "alie", "liars": 0.1}})
-        {'schema': 2, 'attack': {'part': 'alie', 'malicious': 0.1}, 'evaluate': {'every': 1}}
+        >>> migrated({"schema": 1, "server": {"part": "momentum"}, "attack": {"part": "alie", "liars": 0.1}})
+        {'schema': 2, 'server': {'part': 'server_momentum'}, 'attack': {'part': 'alie', 'malicious': 0.1}}
     """
     if not isinstance(spec, dict) or spec.get("schema") != 1:
         return spec
@@ -55,8 +55,6 @@ def migrated(spec: Any, custom_parts: Collection[str] | None = None) -> Any:
         spec["attack"]["malicious"] = attack["liars"]
     if isinstance(task := spec.get("task"), dict):
         spec["task"] = task | _assumed_class(task)
-    if isinstance(evaluate := spec.get("evaluate", {}), dict):
-        spec["evaluate"] = {"every": 1} | evaluate
     return spec
 
 

@@ -41,6 +41,7 @@ def evaluated(run):
 @pytest.fixture
 def costly(monkeypatch):
     monkeypatch.setattr(interval, "CHEAP", 1)
+    monkeypatch.setattr(interval, "FREE", 1)
 
 
 def test_the_interval_follows_the_multiplications_of_the_model():
@@ -48,9 +49,9 @@ def test_the_interval_follows_the_multiplications_of_the_model():
         layers = nn.Conv2d(1, width, 3), nn.Conv2d(width, width, 3), nn.AdaptiveAvgPool2d(1)
         return nn.Sequential(*layers, nn.Flatten(), nn.Linear(width, 2))
 
-    small, large = (planned(standard(torch.ones(700, 1, 20, 20), net=net(width))) for width in (4, 64))
-    assert interval._multiplications(small.world) == 18**2 * 40 + 16**2 * 148 + 10
-    assert (small.evaluation_interval, large.evaluation_interval) == (1, 2)  # 2.9e9 multiplications
+    small, large = (planned(standard(torch.ones(700, 1, 22, 22), net=net(width))) for width in (4, 64))
+    assert interval._multiplications(small.world) == 20**2 * 40 + 18**2 * 148 + 10
+    assert (small.evaluation_interval, large.evaluation_interval) == (1, 4)  # 3.7e9 multiplications
 
 
 @pytest.mark.parametrize(

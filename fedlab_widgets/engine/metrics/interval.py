@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
     from ..plan import Plan
 
-CHEAP = 2 * 10**9  # multiplications per round that nobody waits for; the default model on MNIST needs half
+CHEAP = 3 * 10**9  # multiplications of an evaluation that nobody waits for; the default model on MNIST needs a third
+FREE = 10**9  # those that an average round may spend on a costlier one, however little it trains
 LAYERS = (nn.Linear, nn.modules.conv._ConvNd, nn.RNNBase)
 
 
@@ -33,10 +34,13 @@ def evaluation_interval(plan: Plan) -> int:
     if "every" not in auto_names(e.evaluate) or _needs_every_round(e):
         return e.evaluate.every
     predicted = len(plan.world.data.test_y) + int((shards.rows - shards.train)[plan.panel].sum())
-    interval = predicted / max(_trained_per_round(plan), 1)
-    if interval > 1:
-        interval = min(interval, predicted * max(map(_multiplications, plan.feature_worlds)) / CHEAP)
-    return 2 ** math.ceil(math.log2(max(interval, 1)))
+    trained = max(_trained_per_round(plan), 1)
+    if predicted <= trained:
+        return 1
+    cost = predicted * max(map(_multiplications, plan.feature_worlds))
+    if cost <= CHEAP:
+        return 1
+    return 2 ** math.ceil(math.log2(min(predicted / trained, cost / FREE)))
 
 
 def _needs_every_round(e: Experiment) -> bool:
