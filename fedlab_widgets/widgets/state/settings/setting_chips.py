@@ -120,8 +120,9 @@ class _Comparison:
             if path in self.numbers or name in hidden_fields(cls) or is_default or group and value is None:
                 continue
             reset = {at + each: defaults[each] for each in group or (name,) if each in defaults}
-            reset |= {at + each: AUTO for each in auto_fields(cls) & auto_names(USUAL.local)
-                      if reset.get(at + each) == getattr(USUAL.local, each)}
+            usual = USUAL.evaluate if at == "evaluate." else USUAL.local
+            reset |= {at + each: AUTO for each in auto_fields(cls) & auto_names(usual)
+                      if reset.get(at + each) == getattr(usual, each)}
             if name not in cls.model_fields:   # a keyword of a user's function
                 reset = {at[:-1]: (bare := spec.model_copy())}
                 (bare.model_extra or {}).pop(name)
