@@ -3,7 +3,7 @@
     python tests/speed/peers/standard.py [--repeats 3] [--size 1] [--rounds 16] [mlp cnn resnet-20]
 
 Ten of 100 clients train for one epoch in each round. The MLP has as many samples as MNIST. The CNN has a quarter of
-MNIST's and ResNet-20 a quarter of CIFAR-10's, so that the whole command takes under six minutes on two cores. `--size`
+MNIST's and ResNet-20 an eighth of CIFAR-10's, so that the whole command takes about five minutes on two cores. `--size`
 multiplies all of these: `--size 0.1 --rounds 2 --repeats 1` is a quick check.
 
 The contenders take turns, and their times include set-up and saving. The loop trains on as many samples as we do, and
@@ -52,7 +52,7 @@ def resnet20() -> nn.Module:
 STANDARD = {
     "mlp": Workload(mlp, (1, 28, 28), samples=600, test=10_000, batch=10, lr=0.05, rounds=16),
     "cnn": Workload(cnn, (1, 28, 28), samples=150, test=2_500, batch=10, lr=0.05, rounds=16),
-    "resnet-20": Workload(resnet20, (3, 32, 32), samples=125, test=2_500, batch=50, lr=0.1, rounds=16),
+    "resnet-20": Workload(resnet20, (3, 32, 32), samples=62, test=1_250, batch=50, lr=0.1, rounds=16),
 }
 
 
