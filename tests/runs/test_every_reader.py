@@ -145,8 +145,9 @@ def assert_reproduced(run, case):
 
 
 @pytest.mark.slow
-def test_the_run_and_its_export_reproduce_the_reported_metric(tmp_path):
+def test_the_run_and_its_export_reproduce_the_reported_metric(tmp_path, monkeypatch):
     pytest.importorskip("peft")
+    monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path / "cache"))
     jobs, expected = {}, {}
     for read in (tables, images, texts):
         for name, case in read(tmp_path):
