@@ -303,7 +303,7 @@ def _files(found: Pictures) -> list[Path]:
 
 def _made(found: Pictures, validation_set: Pictures | None, rows: PhotoRows | None, arguments: Arguments) -> TableTask:
     table, splitting, options = _table(found, rows), arguments.splitting, copy(arguments.options)
-    options.kind = rows.kind if rows else options.kind or "classification"
+    options.kind = rows.kind if rows and rows.labels else options.kind or "classification"
     if found.test is not None:
         splitting = replace(splitting, test=splits.TEST_SHARE)  # so that no client's name defines another test set
     if validation_set is not None:

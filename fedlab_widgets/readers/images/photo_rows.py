@@ -41,7 +41,7 @@ class PhotoRows:
         rows: The row of each image that is used.
         column: The name of the column that names the images.
         labels: The columns with the targets; none if the folders are the classes.
-        kind: The kind of task.
+        kind: The kind of task, if there are such columns.
         notes: What the user must be told.
         names_clients: Whether a column or several tables give the clients.
     """
@@ -53,10 +53,8 @@ class PhotoRows:
         self._arguments = arguments = defaultdict(lambda: None, arguments)
         label = None if arguments["label"] is False else arguments["label"]
         self.labels = role_columns.target_columns(table, "label", label)
-        self.kind = arguments["kind"] or "classification"
-        if self.labels:
-            targets = table.frame[self.labels]
-            self.kind = role_columns.kind_of_targets(targets, "label", arguments["kind"], arguments["unlabelled"])
+        targets, kind, unlabelled = table.frame[self.labels], arguments["kind"], arguments["unlabelled"]
+        self.kind = role_columns.kind_of_targets(targets, "label", kind, unlabelled) if self.labels else None
         self._named = self._roles()
         self.names_clients = "client" in self._named
         self._cells = {role: self._names_in(role) for role in self._named}

@@ -6,6 +6,7 @@ import numpy as np
 import pandas as pd
 import pytest
 from PIL import Image
+from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.parts.task.arrays import same_data
@@ -142,3 +143,10 @@ def test_a_held_out_table_or_folder_with_a_training_patient_is_refused(argument,
 def test_a_column_marks_the_three_sets(scans):
     table = TABLE.assign(split=np.repeat(["train", "val", "test"], [*map(len, SETS)]))
     assert sets_of(fl.from_folder(scans, table=table, label="ill", split_by_id="patient")) == SETS
+
+
+def test_class_folders_beside_a_table_take_a_loss_for_classes(tmp_path):
+    for row in ROW:
+        save(tmp_path / str(TABLE.ill[row]), [row])
+    task = fl.from_folder(tmp_path, table=TABLE, split_by_id="patient", loss=nn.CrossEntropyLoss())
+    assert (task.kind, task.labels) == ("classification", ("0", "1"))
