@@ -371,7 +371,7 @@ def _report(made: TableTask, found: Pictures, rows: PhotoRows | None) -> None:
     samples = made.split.samples
     clients = [*made.names.get("client", ())] or None
     test = samples.is_test if made.split.has_own_test_set else None
-    found = replace(found, facts=[*facts, *found.facts], left_out=left_out, notes=notes, client=clients, test=test)
+    found = replace(found, facts=[*found.facts, *facts], left_out=left_out, notes=notes, client=clients, test=test)
     REPORTS[task.sha256] = report = found.report(made.names["y"])
     warn_user(task.title, [report.text()] if notes or left_out else [])
     for column, names in (("label", made.names["y"]), ("client", task.clients), ("group", task.groups)):
