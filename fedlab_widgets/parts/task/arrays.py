@@ -307,7 +307,7 @@ class Arrays(Supervised):
     @property
     def report(self) -> Report:
         """What the target is read as, and what was left out of a frame, file or folder that this process has read."""
-        return REPORTS.get(self.sha256) or TargetReport(self.kind, len(self.labels))
+        return REPORTS.get(self.sha256) or TargetReport(self.kind, self.labels)
 
     def _as_call(self) -> Call:
         reader = self.made_by.partition("(")[0].partition(" ")[0].removeprefix("fl.")

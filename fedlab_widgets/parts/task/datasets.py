@@ -104,7 +104,7 @@ class Datasets(UserObject, Supervised):
     @property
     def report(self) -> Report:
         """Whether the target is read as classes or as numbers."""
-        return TargetReport(self.kind, self.outputs)
+        return TargetReport(self.kind, self.labels or range(self.outputs))
 
     @property
     def has_byte_texts(self) -> bool:

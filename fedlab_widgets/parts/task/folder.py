@@ -363,7 +363,7 @@ def _report(made: TableTask, found: Pictures, rows: PhotoRows | None) -> None:
     left_out = _left_out(found, rows)
     if rows:
         encodings = [file["encoding"] for file in rows.listing.table.files if "encoding" in file]
-        facts += filter(None, [str(TargetReport(task.kind, len(task.labels))), encoding_sentence(encodings)])
+        facts += filter(None, [str(TargetReport(task.kind, task.labels)), encoding_sentence(encodings)])
     if task.validation_samples:
         facts.append(f"The validation set has {task.validation_samples:,} samples.")
     others = dict.fromkeys([*(rows.notes if rows else ()), *made.notes])

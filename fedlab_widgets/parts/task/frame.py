@@ -125,7 +125,7 @@ def from_frame(
         ((20, 1), ('no', 'yes'), ('Oslo', 'Rome'))
         >>> print(task.report)  # doctest: +NORMALIZE_WHITESPACE
         20 rows were read and 20 are used. Features from the other columns: 1.
-        The target is read as 2 classes; to predict a number, set kind="regression".
+        The target is read as 2 classes.
     """
     test, validation, split_by_time, split_by_id = map(without_tensors, (test, validation, split_by_time, split_by_id))
     choices = {

@@ -96,7 +96,7 @@ def _report(layout: Layout, found: dict[Any, Kind], kinds: dict[Any, Kind], note
         matches=layout.join.matches if layout.join else None,
         validation_rows=0 if rows.validation_rows is None else len(rows.validation_rows),
         unseen=tuple(str(name) for name, kind in kinds.items() if kind.values and kind.values != found[name].values),
-        how_read=(str(TargetReport(rows.kind, len(rows.y.different))), encoding_sentence(encodings)),
+        how_read=(str(TargetReport(rows.kind, rows.y.different.tolist())), encoding_sentence(encodings)),
     )
 
 

@@ -62,7 +62,12 @@ def table_task(table: SampleTable, arguments: Arguments) -> TableTask:
     by_time, by_id = arguments.splitting.by_time, arguments.splitting.by_id
     keyed = with_keys(table, by_time, by_id)
     marked = with_named_validation_set(keyed, arguments.splitting)
-    made = _task(marked, arguments)
+    try:
+        made = _task(marked, arguments)
+    except BadInput:
+        if keyed.id is not None:  # keep the samples of any stored run whose sets shared IDs
+            _task(keyed, arguments.splitting_with(checks_ids=False))
+        raise
 
     def read_as_earlier(**changes: Any) -> None:
         def read() -> str:

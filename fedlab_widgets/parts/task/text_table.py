@@ -75,7 +75,7 @@ def tokenised(
             "instruction tuning" if tokens.are_conversations else "language modelling",
             tokens.targets(first),
         )
-    target = str(TargetReport(kind, len(names["labels"]))) if "labels" in rows else ""
+    target = str(TargetReport(kind, names["labels"])) if "labels" in rows else ""
     report = TextReport(
         kind=kind,
         texts_read=len(corpus.texts),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -9,6 +10,7 @@ import numpy as np
 
 from ...core.advice import advice
 from ...core.errors import BadInput
+from ...core.identifiers import NUMBER
 from ..report import Report
 from ..tables.units import require_no_units
 
@@ -52,15 +54,18 @@ class TargetReport(Report):
     """What a target is read as, and how to change that. Every reader's report has this sentence."""
 
     kind: str
-    classes: int
+    labels: Sequence[Any]
 
     def text(self) -> str:
         if self.kind == "regression":
             fix = advice("classes", 'set kind="classification"')
             return f"The target is read as numbers; for classes, {fix}."
         if self.kind == "classification":
+            read = f"The target is read as {len(self.labels):,} classes"
+            if len(self.labels) <= 2 or not all(NUMBER.fullmatch(str(label)) for label in self.labels):
+                return f"{read}."
             fix = advice("kind", 'set kind="regression"')
-            return f"The target is read as {self.classes:,} classes; to predict a number, {fix}."
+            return f"{read}; to predict a number, {fix}."
         return "" if self.kind == "other" else f"The kind of task is {self.kind}."
 
 

@@ -6,6 +6,7 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.parts.task import array_store
 from fedlab_widgets.parts.task.arrays import schema_of
 from fedlab_widgets.readers.tables import table_schema
 
@@ -77,6 +78,13 @@ def test_a_separate_table_that_shares_ids_is_refused(argument, how, refused, tmp
     refused(lambda: read(visits[89:]), argument, "'patient'", "'29'", "split_by_id=False")
     refused(lambda: read(visits[89:].astype({"patient": float})), "'29")
     assert read(visits[90:]).sha256 == read(visits[89:].drop(columns="patient")[1:]).sha256
+
+
+def test_a_run_of_version_0_9_whose_sets_shared_ids_finds_its_samples_although_the_call_is_refused(refused):
+    stored = "43915f7059015ba0abb77164ddbe74550be7de96073db45eebb5697eb71755d6"
+    x = np.stack([ROW, ROW % 7], 1).astype("float32")
+    refused(lambda: fl.from_arrays(x, ROW % 2, test=ROW % 6 == 1, split_by_id=ROW // 3), "split_by_id=False")
+    assert array_store.is_known(stored, "arrays")
 
 
 def test_a_combined_group_is_found_by_its_columns_although_its_values_have_commas():
