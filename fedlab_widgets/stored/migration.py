@@ -54,14 +54,14 @@ def migrated(spec: Any, custom_parts: Collection[str] | None = None) -> Any:
         spec["attack"] = {name: value for name, value in attack.items() if name not in ignored}
         spec["attack"]["malicious"] = attack["liars"]
     if isinstance(task := spec.get("task"), dict):
-        spec["task"] = task | _assumed_class(task)
+        spec["task"] = task | _former_rules(task)
     return spec
 
 
-def _assumed_class(task: dict[str, Any]) -> dict[str, Any]:
-    """The fields for the second of two classes, where a task relied on it without recording it."""
-    if task.get("part") == "text_files" and task.get("group_column"):
-        return {"favourable_label": None}
+def _former_rules(task: dict[str, Any]) -> dict[str, Any]:
+    """The fields for what a task relied on without recording it, such as the second of two classes being favourable."""
+    if task.get("part") == "text_files" and task.get("reader") == "current":
+        return {"reader": "0.9"}
     is_folder = str(task.get("made_by")).startswith("fl.from_folder") and task.get("kind") == "classification"
     has_two_labels = isinstance(labels := task.get("labels"), list) and len(labels) == 2
     if is_folder and has_two_labels and task.get("favourable") is None:

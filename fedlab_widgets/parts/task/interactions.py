@@ -6,6 +6,7 @@ import json
 import os
 import warnings
 from dataclasses import dataclass
+from functools import partial
 from numbers import Integral
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
@@ -20,7 +21,7 @@ from ...core.text import listed
 from ...readers import splits
 from ...readers.report import REPORTS, Report
 from ...readers.tables.read_table import load_table
-from ...readers.tables.split_column import split_column
+from ...readers.tables.split_column import split_column, validation_column
 from ...readers.tables.table import Table
 from .arrays import UNTITLED, Arrays, earlier_read_as, rows_of, task_of
 from .origin import read_from
@@ -92,7 +93,7 @@ def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, te
         test: The fraction of each user's items that is the test set, 1 for one item per user (leave-one-out), or a
             frame or file with the test interactions. By default the rows that a column marks as test, else 0.2.
         validation: The fraction of each user's other items that is held out at random (may be 0); or 1, a frame or a
-            file, as for `test`.
+            file, as for `test`. Rows that a column marks as validation take the place of a fraction above 0.
         k: The length of the ranking that recall and NDCG are computed on.
         primary_metric: The metric that leads reports, "recall" or "ndcg". Both are recorded.
         name: Display name of the dataset; by default the file's.
@@ -123,8 +124,11 @@ def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, te
     table, notes = _table("source", source, reading), list[str]()
     log, read = _log(table, roles, notes), len(table.frame)
     used = [table.column(column) for column in roles.values()]
-    split, mask, split_notes = split_column(table, used, test)
-    notes += split_notes
+    marking, is_marked, marking_notes = validation_column(table, used, test, 0 if _is_one(validation) else validation)
+    split, mask, split_notes = split_column(table, used, test, validated=is_marked)
+    notes += [*marking_notes, *split_notes]
+    if marking is not None:
+        log, pairs = log[~is_marked[log.index]], log.loc[is_marked[log.index], ["user", "item"]]
     if separate:
         other = _table("test", test, reading)
         log, read = _with_test_set(log, _log(other, roles, notes), notes), read + len(other.frame)
@@ -138,6 +142,8 @@ def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, te
         other = _table("validation", validation, reading)
         pairs = _log(other, {"user": user, "item": item}, notes)
         log, read = _with_test_set(log, pairs, notes, "validation"), read + len(other.frame)
+    elif marking is not None:
+        log = _with_test_set(log, pairs, notes, "validation")
     (user_index, users), (item_index, items) = _indexed(log["user"]), _indexed(log["item"])
     for role, ids in (("user", users), ("item", items)):
         if len(ids) < 2:
@@ -178,11 +184,13 @@ def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, te
         "validation": 0 if validated.any() else validation, "validation_samples": int(validated.sum()),
         "primary_metric": primary_metric, "made_by": _call(source, arguments)})
     read_from(task, source, test, validation)
+    again = partial(from_interactions, source, user, item, time=time, name=title, **reading)
+    if marking is not None:   # 0.9 trained on the marked rows
+        earlier_read_as(task, lambda: again(test=test, validation=0).sha256)
     if split is not None and not validated.any():
-        earlier_read_as(task, lambda: from_interactions(source, user, item, time=time, test=splits.TEST_SHARE,
-                                                        name=title, names=names, encoding=encoding, sheet=sheet).sha256)
+        earlier_read_as(task, lambda: again(test=splits.TEST_SHARE).sha256)
     REPORTS[task.sha256] = InteractionReport(read, len(x), int(held.sum()), len(users), len(items), tuple(
-        str(column) for column in table.frame.columns if column not in (*used, split)), tuple(notes))
+        str(column) for column in table.frame.columns if column not in (*used, split, marking)), tuple(notes))
     if notes:
         warnings.warn(f"{title}: {'; '.join(notes)}", stacklevel=3)
     return task

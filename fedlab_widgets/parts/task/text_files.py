@@ -43,7 +43,7 @@ class TextFiles(TextTask):
     the subfolders, else the files. Files and folders called train, validation or test are splits. Texts give language
     modelling, and conversations or prompts with responses give instruction tuning, on batches of tokens [B, T]. With
     `label_column` it is sequence classification. See `fl.from_texts`, which reads the same files. `report` says how
-    they were read. Texts without a group are left out. Run folders hold only the files' fingerprint.
+    they were read. Run folders hold only the files' fingerprint.
 
     Raises BadInput for files that are missing, unreadable or without text, and for an unknown tokenizer. Source: the
     user.
@@ -69,16 +69,16 @@ class TextFiles(TextTask):
     client_column: str = Field("", max_length=200,
                                description="column of the clients; empty means client, or the subfolders or files")
     group_column: str = Field("", max_length=200, description="column of the sensitive attribute, if any")
-    favourable_label: str | None = Field("", max_length=200, json_schema_extra=OMIT_DEFAULT, description=(
-        "the label that is good to get; by default only 1, True or yes, and for None the second of two, as up to 0.9"))
+    favourable_label: str = Field("", max_length=200, json_schema_extra=OMIT_DEFAULT,
+                                  description="the label that is good to get; by default only 1, True or yes")
     column_names: str = Field("", max_length=1000,
                               description="for tables without a header: the column names, separated by commas")
     end_token: bool = Field(False, description="append the end-of-text token to each plain text")
     test_share: float = Field(TEST_SHARE, ge=0, lt=1,
                               description="fraction of the samples split off as the test set, if the files have none")
     validation: float = Field(0.2, ge=0, lt=1, description="fraction of each client's samples held out for validation")
-    reader: Literal["current", "0.5"] = Field(
-        "current", description="how the files are read; runs that were saved by version 0.5 keep its rules")
+    reader: Literal["current", "0.9", "0.5"] = Field(
+        "current", description="how the files are read; runs that an earlier version saved keep its rules")
     stratified: bool = Field(True, title="stratified splits", json_schema_extra=OMIT_DEFAULT,
                              description="keep the proportions of the labels in test and validation samples")
 
@@ -113,7 +113,7 @@ class TextFiles(TextTask):
         text = [self.text_column or "text", self.pair_column] if self.pair_column else self.text_column
         return Columns(text or None, self.response_column or None, self.label_column or None,
                        self.client_column or None, self.group_column or None, self.unlabelled,
-                       needs_group=True)   # a stored spec has no fingerprint by which to tell its former samples
+                       needs_group=self.reader != "current")
 
     @property
     def _format(self) -> Format:
@@ -134,11 +134,11 @@ class TextFiles(TextTask):
         rows, names, _, report = self._tokenised()
         labels = names.get("labels", ())
         favourable = named_classes(self.favourable_label or None, None, labels)["favourable"]
-        if self.favourable_label is None and len(labels) == 2:
-            favourable = 1
+        if self.reader != "current" and self.group_column and not self.favourable_label and len(labels) == 2:
+            favourable = 1   # earlier versions took the second label
         return data_of(rows, self.tokenizer, report.warnings, labels=labels, groups=names.get("group", ("all",)),
                        client_names=meaningful_names(names.get("client", ())), favourable=favourable,
-                       validation=self.validation, stratified=self.stratified)
+                       validation=0 if "validation" in rows else self.validation, stratified=self.stratified)
 
     def _tokenised(self) -> Tokenised:
         if not self.path or not self.tokenizer:
@@ -148,8 +148,8 @@ class TextFiles(TextTask):
         tokenise = partial(token_samples, tokenizer=self.tokenizer, context=self.context, end_token=self.end_token,
                            prefix="task.")
         read = partial(read_corpus, self.path, self._columns, None if self.test_share else 0, self._format, "task.path")
-        if self.reader == "current":
-            corpus = read()
+        if self.reader != "0.5":
+            corpus = read(self.validation if self.reader == "current" else 0)   # 0.9 trained on marked samples
             tokens = tokenise(corpus)
         else:
             corpus = earlier_texts.read_files(self.path, self._columns, read)

@@ -5,6 +5,7 @@ import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.parts.task.arrays import same_data
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error")]
 
@@ -19,6 +20,17 @@ def test_every_user_is_a_client_with_a_fifth_of_their_items_held_out(clicks, tas
     assert data.client_names == tuple(clicks.who.unique()) and fl.Experiment(task=task).partition == fl.Natural()
     assert data.client.bincount().tolist() == [8] * 40 and data.test_x[:, 0].long().bincount().tolist() == [2] * 40
     assert held_out(task) < set(clicks.itertuples(index=False, name=None))
+
+
+def test_rows_marked_as_validation_are_not_trained_on():
+    part = ["train", "train", "val", "test"] * 3
+    log = pd.DataFrame({"who": np.repeat([*"abc"], 4), "what": np.arange(12), "split": part})
+    with pytest.warns(UserWarning, match="'split'"):
+        task = fl.from_interactions(log, "who", "what")
+        assert same_data(task, fl.from_interactions(log, "who", "what", validation=0).sha256)
+    data = task.load()
+    assert data.y[data.training_rows].tolist() == [0, 1, 4, 5, 8, 9]
+    assert data.y[data.is_validation].tolist() == [2, 6, 10]
 
 
 def test_order_repetitions_and_file_format_change_nothing(clicks, task, tmp_path):

@@ -419,6 +419,18 @@ def test_runs_of_version_0_5_keep_their_samples(models, tmp_path):
 
 
 @pytest.mark.release
+@pytest.mark.filterwarnings("ignore")
+def test_text_files_hold_out_marked_texts_and_keep_those_without_a_group_unless_0_9_stored_them(models, tmp_path):
+    rows = [{"text": f"the cat {i}", "mood": ["bad", "good"][i % 2], "sex": None if i == 0 else "fm"[i % 4 // 2],
+             "split": ["train", "train", "train", "val", "test"][i // 4]} for i in range(20)]
+    (path := tmp_path / "a.jsonl").write_text("\n".join(map(json.dumps, rows)))
+    task = fl.TextFiles(path=str(path), tokenizer=models["llama"], label_column="mood", group_column="sex")
+    now = task.load()
+    assert (len(now.training_rows), int(now.is_validation.sum()), now.validation, now.favourable) == (12, 4, 0, None)
+    then = fl.Experiment.from_json(json.dumps(json.loads(experiment(task).to_json()) | {"schema": 1})).task.load()
+    assert (len(then.training_rows), then.is_validation, then.validation, then.favourable) == (15, None, 0.2, 1)
+
+
 def test_a_hugging_face_dataset(models):
     datasets = pytest.importorskip("datasets")
     train, test = (datasets.Dataset.from_dict({"review": texts, "label": [0, 1] * (len(texts) // 2)}).cast_column(
