@@ -10,6 +10,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.parts.task import array_store
 from fedlab_widgets.parts.task.arrays import rows_of
+from fedlab_widgets.runs.export.model_inputs import Tools, model_inputs
 from fedlab_widgets.runs.export.undeclared import Undeclared
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -166,3 +167,40 @@ def test_runs_without_privacy_and_on_built_in_data_export_as_they_are():
     assert trained(fl.from_frame(VISITS[["age", "diagnosis", "ill"]], "ill"), {}).save_model("plain").is_dir()
     built_in = fl.Experiment(task=fl.Parkinsons(), net=fl.Logistic(), rounds=1, **DP_SGD)
     assert fl.run(built_in, progress=False).save_model("built-in").is_dir()
+
+
+@pytest.mark.slow
+def test_a_run_with_a_schema_reads_new_rows_in_the_formats_of_its_training_file(tmp_path):
+    size = RNG.integers(500, 3000, N)
+    clean = pd.DataFrame({"size": size, "area": size / 10, "town": ["Tromsø", "Sète"] * (N // 2), "day": VISITS.seen})
+    clean["price"] = size / 4
+    written = clean.assign(
+        size=[f"{value:,}".replace(",", ".") for value in size],
+        area=[f"{value} m²".replace(".", ",") for value in clean.area],
+        price=[f"{value} €".replace(".", ",") for value in clean.price],
+        day=clean.day.dt.strftime("%d/%m/%Y"),
+    )
+    written.loc[5, "area"] = "private"
+    row = int(np.argmax((size >= 1000) & (clean.day.dt.day <= 12) & (clean.town == "Tromsø")))
+    for name, rows in {"all.csv": written, "one.csv": written.iloc[[row]].drop(columns="price")}.items():
+        rows.rename(columns=str.title).to_csv(tmp_path / name, sep=";", index=False, encoding="cp1252")
+    numbers = {"size": (1700, 700), "area": (170, 70), "day": ("2021-07-01", 100)}
+    towns = {"town": ["Tromsø", "Sète", "(other)"]}
+    schema = fl.Schema(outcome="price", numbers=numbers, categories=towns, outcome_scale=(400, 200))
+    task = fl.from_file(tmp_path / "all.csv", schema=schema, encoding="cp1252")
+    run = fl.run(fl.Experiment(task=task, partition=fl.IID(clients=2), rounds=1), tmp_path / "run", progress=False)
+    assert fl.open_run(run.path).predict(tmp_path / "one.csv") == pytest.approx(run.predict(clean.iloc[[row]]))
+    assert run.evaluate(written[6:], written.price[6:]) == run.evaluate(clean[6:], clean.price[6:])
+    run.save_model(tmp_path / "model")
+    assert '"private"' not in json.dumps(json.loads((tmp_path / "model" / "model.json").read_text("utf-8"))["schema"])
+
+
+def test_a_model_that_knows_no_file_refuses_a_number_that_can_be_read_in_two_ways(refused):
+    schema = fl.Schema(outcome="y", labels=[0, 1], numbers={"a": (0, 1), "b": (0, 1)})
+    about = {"input": "table", "schema": schema.stored()}
+
+    def read(row):
+        return next(model_inputs(b"a;b\n" + row, about, Tools()).batches)[0].tolist()
+
+    assert read(b"1.167;2,5") == [1167, 2.5] and read(b"1.167;2.5") == pytest.approx([1.167, 2.5])
+    refused(lambda: read(b"1.167;2"), "'a'", "1.167")

@@ -28,6 +28,7 @@ from ...readers.tables.read_table import load_table
 from ...readers.tables.role_columns import UsedRows
 from ...readers.tables.table import Table
 from .arrays import Arrays, earlier_read_as, put_schema
+from .frame_features import file_forms
 from .frame_held_out import ids_in
 from .frame_notes import leak_signs
 from .frame_roles import SPLIT_BY, tables_in
@@ -100,7 +101,7 @@ def declared_task(
     task = task.model_copy(update=fields)
     stored = schema.stored(scales)
     stored["roles"]["client"] = rows.client and str(rows.client)
-    put_schema(task, stored)
+    put_schema(task, stored | {"files": _file_forms(rows)})
     if not as_in_0_9 and (schema.unscaled or np.isnan(rows.columns.group[used]).any()):
         earlier_read_as(task, lambda: declared_task(load, choices, name, keep_rows, as_in_0_9=True).sha256)
     REPORTS[task.sha256] = report = _report(rows, schema, task, keys, notes)
@@ -202,6 +203,17 @@ def _samples(rows: _Rows, schema: Schema, scales: tuple[Scale, ...]) -> SampleTa
         client = values_of(rows.table.identifiers(rows.client, merge=False)[used]).ordered
         samples = replace(samples, client=np.asarray(client), order=declared_order(client=client))
     return replace(samples, hash=row_hashes(columns.values[used], owners=samples.client))
+
+
+def _file_forms(rows: _Rows) -> list[dict[str, Any]]:
+    """How the files were written, so that new rows are read alike. A private export holds this, so it has no cells."""
+    declared = {rows.table.frame.columns[place]: name for name, place in rows.columns.places.items()}
+    forms = file_forms(rows.table, declared)
+    for form in forms:
+        form["formats"] = {
+            name: how | {"missing": []} if "missing" in how else how for name, how in form["formats"].items()
+        }
+    return forms
 
 
 def _separate_set(

@@ -67,12 +67,7 @@ def feature_kinds(kinds: Mapping[Any, Kind], roles: Roles, rows: FrameRows) -> d
 
 def reading_schema(table: Table, roles: Roles, rows: FrameRows, features: Sequence[Any]) -> dict[str, Any]:
     """A schema without its `columns`: how to find and read the roles and these columns. See `table_schema`."""
-    needed, files = {*features, *roles.outcomes}, list[dict]()
-    for file in table.files:
-        file = file | {"formats": {str(name): how for name, how in file["formats"].items() if name in needed}}
-        if file.get("names"):
-            file["names"] = list(map(str, file["names"]))
-        files += [file] * (file not in files)
+    files = file_forms(table, {name: str(name) for name in (*features, *roles.outcomes)})
     names = {role: _as_stored(roles.named.get(role)) for role in ("outcome", "sensitive", "client")}
     schema: dict[str, Any] = {"roles": names, "files": files}
     if isinstance(roles.sensitive, Crossed):
@@ -81,6 +76,18 @@ def reading_schema(table: Table, roles: Roles, rows: FrameRows, features: Sequen
         values = zip(*(map(spell, table.identifiers(name)[first]) for name in roles.sensitive), strict=True)
         schema["groups"] = dict(sorted(zip(groups[first], map(list, values), strict=True)))
     return schema
+
+
+def file_forms(table: Table, names: Mapping[Any, str]) -> list[dict[str, Any]]:
+    """The distinct forms of a table's files, with the formats of these columns under the names that a schema has."""
+    forms = []
+    for file in table.files:
+        form = file | {"formats": {names[column]: how for column, how in file["formats"].items() if column in names}}
+        if form.get("names"):
+            form["names"] = list(map(str, form["names"]))
+        if form not in forms:
+            forms.append(form)
+    return forms
 
 
 def _as_stored(name: Any) -> str | list[str] | None:

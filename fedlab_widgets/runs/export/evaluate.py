@@ -16,6 +16,7 @@ from ...core.identifiers import matcher
 from ...core.random.rng import seeded
 from ...core.world import World
 from ...engine.metrics.scoring import recorded_metrics
+from ...readers.tables import table_schema
 from ...readers.user_arrays import without_tensors
 from .final_model import FinalModel
 from .predict import input_batches, new_samples, sample_offsets
@@ -25,7 +26,10 @@ from .predict import input_batches, new_samples, sample_offsets
 def evaluate(model: FinalModel, world: World, x: Any, y: Any, group: Any) -> dict[str, float]:
     """See `Run.evaluate`. The world has the task, with its loss and metrics."""
     task, data = world.task, world.data
-    targets = _targets(without_tensors(y), data, model.classes)
+    y = without_tensors(y)
+    if data.kind == "regression" and "schema" in model.input and np.ndim(y) == 1:
+        y = _as_numbers(y, model.input["schema"])
+    targets = _targets(y, data, model.classes)
     given = new_samples(model, x)
     offsets = sample_offsets(model, given, group, len(targets))
     scores = Scores(recorded_metrics(world), data)
@@ -44,6 +48,13 @@ def evaluate(model: FinalModel, world: World, x: Any, y: Any, group: Any) -> dic
     if samples != len(targets):
         raise BadInput(f"y has {len(targets):,} values for {samples:,} samples; pass one for each sample")
     return scores.values() | {"loss": scores.loss / scores.samples}
+
+
+def _as_numbers(y: Any, schema: table_schema.Schema) -> Any:
+    """A table's outcome, which may be written as in training: with a unit or a decimal comma."""
+    import pandas as pd
+
+    return table_schema.converted(pd.Series(y), schema["roles"].get("outcome") or "y", "number", schema)
 
 
 def _targets(y: Any, data: Data, classes: list[Any]) -> Tensor:

@@ -120,6 +120,9 @@ def _table(x: Any, about: Description, _: Tools) -> NewSamples:
         frame = party_tables.read(x, schema)
     else:
         frame = table_schema.read(x, schema) if _is_table(x) else _frame_of_rows(x, schema)
+    if not schema["files"] and frame.attrs.get("layout", {}).get("delimiter") == ";":
+        # Real sites do not say how they write numbers, so 1.167 is ambiguous unless another cell settles it.
+        schema = schema | {"files": [{"delimiter": ";", "decimal": sign, "formats": {}} for sign in ".,"]}
     return NewSamples(in_batches(torch.from_numpy(table_schema.features(frame, schema))), frame)
 
 
