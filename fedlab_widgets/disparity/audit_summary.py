@@ -140,11 +140,10 @@ def _without_small_groups(audit, least):
         raise BadInput(f"group {small[0]!r} has fewer than {least} rows, and such small counts are not printed; "
                        "merge it with another group, or leave it out")
     notes = (*audit.notes, f"groups of fewer than {least} rows are left out: {'; '.join(small)}")
-    kept, labelled = (sizes >= least)[:, None, None], audit.counterpart
-    labelled = labelled and labelled.with_counts(labelled.counts * kept)
+    labelled = audit.counterpart and audit.counterpart._of_groups(sizes >= least)
     if labelled and (labelled.counts.sum((0, 2, 3)) > 0).sum() < 2:
         labelled = None
-    return replace(audit.with_counts(audit.counts * kept), notes=notes, counterpart=labelled)
+    return replace(audit._of_groups(sizes >= least), notes=notes, counterpart=labelled)
 
 
 def _origin(audit) -> str:
@@ -228,7 +227,7 @@ def _words(audit, least) -> str:
     clear = {group for group, table in labelled.items() if table.min() >= least}
     errors = tuple(each for each in r.errors if {each.gap.first.group, each.gap.second.group} <= clear)
     if r.gap.first.group in closed or r.gap.second.group in closed:
-        r = read(audit.with_counts(audit.counts * is_open[:, None, None]), draws=0)
+        r = read(audit._of_groups(is_open), draws=0)
     r = replace(r, errors=errors, pairs=() if withheld else r.pairs)   # the other pairs may include these groups
     said = [r.verdict, *r.details]
     if audit.truth_known and min(labelled[side.group].sum(1).min() for side in (r.gap.first, r.gap.second)) < least:

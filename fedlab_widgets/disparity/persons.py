@@ -72,9 +72,13 @@ class PersonTable:
     def among(self, favourable: int, subsets: Sequence[str]) -> PersonTable:
         """Only the samples of these subsets of a criterion."""
         strata = [subset(np.ones((1, 1, self.shape[LABEL], 1), bool), favourable, name).ravel() for name in subsets]
-        kept = np.any(strata, 0)[self.cells[LABEL]]
+        return replace(self.only(LABEL, np.any(strata, 0)), strata=strata)
+
+    def only(self, axis: int, is_kept: np.ndarray) -> PersonTable:
+        """The samples at those places along an axis of the counts where the mask is True."""
+        kept = is_kept[self.cells[axis]]
         person = np.unique(self.person[kept], return_inverse=True)[1]
-        return replace(self, cells=self.cells[:, kept], person=person, strata=strata)
+        return replace(self, cells=self.cells[:, kept], person=person)
 
     def sizes(self, pooled: int) -> np.ndarray:
         """The number of persons [place, group], where a place is so many neighbouring clients."""

@@ -23,7 +23,7 @@ from ..core.threads import one_thread
 from . import pid, private_tables
 from .criteria import CRITERIA, comparable, criterion_key
 from .intervals import Ranges, confidence_intervals
-from .persons import PersonTable
+from .persons import GROUP, PersonTable
 from .pid import Disparity, Strata, decompose, most_groups
 from .private_tables import Private, Released
 
@@ -143,6 +143,11 @@ class Predictions:
         """A copy with other counts. Clients are renumbered if their number changes."""
         return replace(self, counts=counts, clients=self.clients if len(counts) == len(self.counts) else None,
                        band=None, persons=self.persons and PersonTable.of(counts, self.persons.samples_per_id))
+
+    def _of_groups(self, is_kept: np.ndarray) -> Self:
+        """A copy without the samples of the groups where this mask is False."""
+        persons = self.persons and self.persons.only(GROUP, is_kept)
+        return replace(self, counts=self.counts * is_kept[:, None, None], band=None, persons=persons)
 
     # --- the table from other sides -----------------------------------------------------------------------------------
 

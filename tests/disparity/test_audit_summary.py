@@ -255,6 +255,14 @@ def test_a_group_under_ten_people_is_named_and_changes_no_number():
     assert numbers_in(pages[1]) == numbers_in(pages[0]) | {"10"}
 
 
+def test_a_hidden_group_leaves_the_intervals_over_the_other_persons():
+    rng = np.random.default_rng(0)
+    rows = pd.DataFrame({"p": rng.integers(0, 2, 1012), "g": ["f", "m"] * 500 + ["x"] * 12, "site": "a"})
+    rows["patient"] = rows.g + (rows.index // 10).astype(str)
+    pages = [page(audit(rows[:n], prediction="p", group="g", client="site", id="patient")) for n in (1000, 1012)]
+    assert numbers_in(pages[1]) == numbers_in(pages[0]) | {"50"}
+
+
 def test_an_id_makes_intervals_and_suppression_count_persons():
     rng = np.random.default_rng(0)
     persons = pd.DataFrame({"p": rng.integers(0, 2, 406), "g": ["f", "m"] * 200 + ["x"] * 6, "site": "a"})
