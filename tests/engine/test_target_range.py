@@ -2,6 +2,7 @@
 
 import numpy as np
 import pytest
+import torch
 from torch import nn
 
 import fedlab_widgets as fl
@@ -23,6 +24,19 @@ def test_the_scaling_suits_the_head(head, size, asked, scaling, warned):
     expected = {"standardised": (y - y.mean()) / y.std(), "as given": y, "divided": y / np.sqrt(np.mean(y**2))}
     assert np.allclose(world.data.test_y, expected[scaling], atol=1e-5)
     assert any("scale_targets" in notice for notice in world.notices) == warned
+
+
+@pytest.mark.parametrize("local", [fl.SGD(), fl.SGD().private(epsilon=3)], ids=["plain", "private"])
+@pytest.mark.parametrize("is_frozen", [False, True])
+def test_a_model_that_predicts_in_the_targets_units_starts_from_its_predictions(local, is_frozen):
+    net = nn.Sequential(nn.Linear(2, 2), nn.Linear(2, 1))
+    net.load_state_dict({"0.weight": torch.eye(2), "0.bias": torch.zeros(2), "1.weight": torch.tensor([[30.0, 0]]),
+                         "1.bias": torch.tensor([500.0])})
+    net[1].requires_grad_(not is_frozen)
+    task = fl.from_arrays(X, 500 + 30 * X[:, 0])
+    world = cpu_world(fl.Experiment(task=task, net=net, local=local))
+    assert torch.allclose(world.net(world.data.test_x).flatten(), world.data.test_y.flatten(), atol=1e-3)
+    assert (world.data.target_std == (1,)) == is_frozen and net[1].bias == 500
 
 
 def test_predictions_are_in_the_units_of_the_targets(tmp_path):

@@ -26,7 +26,8 @@ def in_target_units(model: nn.Module, scale: Tensor, select: Select, trials: Ite
     """
     if isinstance(model, torch.jit.ScriptModule):  # it takes no hooks
         model = nn.Sequential(model).eval()
-    elif (layer := _linear_head(model, select, trials, scale.shape[1])) is not None:
+    elif (name := _linear_head(model, select, trials, scale.shape[1])) is not None:
+        layer = model.get_submodule(name)
         _rescale(layer, scale)
         setattr(layer, TARGET_SCALE, scale)
         return model
@@ -37,17 +38,30 @@ def in_target_units(model: nn.Module, scale: Tensor, select: Select, trials: Ite
 
 def standardise(layer: nn.Module) -> None:
     """Undo `in_target_units` in the layer that holds the scale."""
-    mean, std = getattr(layer, TARGET_SCALE)
     if TARGET_SCALE not in layer._buffers:
-        _rescale(layer, torch.stack([-mean / std, 1 / std]))
+        _rescale(layer, _inverse(getattr(layer, TARGET_SCALE)))
     delattr(layer, TARGET_SCALE)
     for key, hook in [*layer._forward_hooks.items()]:
         if getattr(hook, "func", None) is _unscaled_outputs:
             del layer._forward_hooks[key]
 
 
-def _linear_head(model: nn.Module, select: Select, trials: Iterable[Tensor], targets: int) -> nn.Module | None:
-    """The layer whose rescaling rescales the prediction, if there is one."""
+def standardise_head(model: nn.Module, scale: Tensor, select: Select, x: Tensor) -> bool:
+    """Change a model that predicts in the target's units. Returns False if it has no trainable linear head for that."""
+    name = _linear_head(copy_module(model).eval(), select, [x], scale.shape[1])
+    if name is None or not all(weight.requires_grad for weight in model.get_submodule(name).parameters()):
+        return False
+    _rescale(model.get_submodule(name), _inverse(scale))
+    return True
+
+
+def _inverse(scale: Tensor) -> Tensor:
+    mean, std = scale
+    return torch.stack([-mean / std, 1 / std])
+
+
+def _linear_head(model: nn.Module, select: Select, trials: Iterable[Tensor], targets: int) -> str | None:
+    """The name of the layer whose rescaling rescales the prediction, if there is one."""
     probe = torch.linspace(-50, -100, targets).expand(2, -1)  # no activation or clamp lets such a scale through
     for x in trials:
         with suppress(Exception), torch.no_grad():  # a user's model may reject the batch, or have no such layer
@@ -58,7 +72,7 @@ def _linear_head(model: nn.Module, select: Select, trials: Iterable[Tensor], tar
             expected = _unscaled(select(call(model, x.clone())), probe)
             has_other_outputs = len(model.get_parameter(bias)) > targets  # such as a variance
             if not has_other_outputs and torch.allclose(select(call(trial, x)), expected, atol=1e-3):
-                return model.get_submodule(name)
+                return name
     return None
 
 

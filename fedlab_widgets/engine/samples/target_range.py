@@ -1,4 +1,4 @@
-"""Regression targets for a model whose outputs are bounded, as those of a sigmoid or softplus head are."""
+"""Regression targets for a user's model that has bounded outputs, or that was trained on targets as given."""
 
 from __future__ import annotations
 
@@ -7,16 +7,43 @@ from contextlib import suppress
 from functools import partial
 
 import torch
+from torch import Tensor
 
 from ...core.data.model_io import call, map_tensors
 from ...core.user_code.model_head import head_names
 from ...core.user_code.module_copy import copy_module
+from ...core.user_code.target_units import standardise_head
 from ...core.world import World
 from ...parts.task.array_fields import LARGE_TARGET
 from ...parts.task.base import Task
 
 REACH = 2.5   # standard deviations on either side of the mean that a model must be able to predict
 SCALES = (1e12, -1e12, 10, -10)   # of the head's weights; the small ones are for heads that overflow
+NEAR = 1.5   # standard deviations from the mean within which a trained model predicts, as a root mean square
+
+
+def continue_in_target_units(task: Task, world: World, is_private: bool) -> Task:
+    """Standardise the world's model if it already predicts in the target's units; failing that, leave the targets."""
+    if not dict(task).get("scaling_follows_model"):
+        return task
+    scale = torch.tensor([world.data.target_mean, world.data.target_std], dtype=torch.float64)
+    select = partial(world.task.prediction, data=world.data)
+    with world.seeded("trial", 0, 0), torch.no_grad(), suppress(Exception):   # a model may reject random inputs
+        x = world.trial_batch(64)[0]
+        if is_private:   # the initial weights must not depend on the samples
+            x = map_tensors(_random_like, x)
+        model = copy_module(world.net, share_frozen=True).eval()
+        predictions = select(call(model, map_tensors(torch.clone, x))).reshape(-1, scale.shape[1]).cpu()
+        is_far = predictions.square().mean() > REACH**2
+        is_near = ((predictions - scale[0]) / scale[1]).square().mean() < NEAR**2
+        if is_far and is_near and not standardise_head(world.net, scale, select, x):
+            means, stds = (0.0,) * scale.shape[1], (1.0,) * scale.shape[1]
+            task = task.model_copy(update={"target_mean": means, "target_std": stds})
+    return task
+
+
+def _random_like(x: Tensor) -> Tensor:
+    return torch.randn_like(x) if x.is_floating_point() else torch.zeros_like(x)
 
 
 def within_reach(task: Task, world: World) -> tuple[Task, str]:
