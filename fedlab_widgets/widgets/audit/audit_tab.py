@@ -123,8 +123,8 @@ class AuditTab(w.VBox):
         """A result of other choices stays readable, but cannot be saved."""
         (self.result.add_class if outdated else self.result.remove_class)("fl-audit-outdated")
         self.summary.disable(outdated)
-        if outdated and self.audit is not None:
-            self.status.say("The choices have changed. Run the audit again.")
+        if outdated:   # an earlier refusal no longer applies either
+            self.status.say("" if self.audit is None else "The choices have changed. Run the audit again.")
 
     def try_example(self) -> None:
         """A table of predictions from data that come with the lab: about two seconds of work."""
