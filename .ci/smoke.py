@@ -81,6 +81,6 @@ if __name__ == "__main__":
     assert Path(fl.__file__).is_relative_to(Path(sys.prefix)), "the package is not the installed one"
     os.environ["FEDLAB_CACHE"] = str(Path("cache").absolute())
     versions = [f"{name} {version(name)}" for name in ("torch", "transformers", "peft", "ipywidgets", "pandas")]
-    print(f"Python {sys.version.split()[0]}", *versions, f"FEDLAB_COMPILE={os.environ.get('FEDLAB_COMPILE')}", sep=", ")
+    print(f"Python {sys.version.split()[0]}", *versions, sep=", ")
     results = [passes(check) for check in (readme_and_lab, dp_sgd_and_export, backbone, lora)]
     sys.exit(not all(results))

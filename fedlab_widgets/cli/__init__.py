@@ -27,7 +27,6 @@ EPILOG = "\n\n".join([
     "The exit status is 0 for success, 1 if a run or a check failed, 2 for invalid input, and 130 after an interrupt.",
     "`FEDLAB_CACHE` is the folder for downloaded datasets.",
     "`FEDLAB_FLOWER` is the virtual environment that has Flower, for real sites.",
-    "`FEDLAB_COMPILE=0` disables the C kernels.",
     "`FEDLAB_AUTO_PROCESSES=0` starts worker processes only on request.",
     "`FEDLAB_ROUNDS=2` ends every run after two rounds, to try a notebook quickly.",
     "`FEDLAB_BY` is the author that each run records.",

@@ -65,7 +65,7 @@ def checks():
     from ..widgets.lab.front_end import findings
 
     yield from () if colab else findings()
-    from ..core import kernels, machine
+    from ..core import machine
     from ..engine.execution import hardware  # late, so that a missing psutil was said before
 
     memory = hardware.cpu().free
@@ -79,8 +79,6 @@ def checks():
             "install a CUDA build of torch, https://pytorch.org/get-started")
     elif not gpus:
         yield True, f"no CUDA GPU: runs use the CPU ({machine.processors()} cores)", ""
-    yield True, ("small models are trained with C kernels" if kernels.available() else
-                 "PyTorch trains all models; on Linux with AVX2, a C compiler makes small ones faster"), ""
     free = shutil.disk_usage(Path.cwd()).free
     yield free > NEEDED_DISK, f"{size(free)} of disk free in {Path.cwd()}", "free up space, or run elsewhere with --out"
     from ..core.errors import BadInput

@@ -80,7 +80,7 @@ def chunk(case):
     """Results are bit-identical for chunks of 2, 3 or all clients. With torch.vmap, whose kernels depend on the
     chunk size, they agree within 1e-12 per round in float64."""
     plan = case.plan()
-    batched = plan.world.stacks and plan.world.stack is None
+    batched = plan.world.stacks and not plan.world.is_mlp
     if batched:
         plan = case.plan(precision="float64")
     reference, said = run(plan, 2, executor=Stacked(CLIENTS))

@@ -12,7 +12,6 @@ from .float64 import double
 
 LARGE = 1 << 23   # elements from which a tensor is treated as large
 PIECE = 1 << 16   # elements converted at a time; they stay in the cache
-DRAWS = 1 << 27   # random numbers per call of a kernel, after which a run can be stopped
 
 
 def empty(shape: tuple[int, ...], dtype: torch.dtype, device: torch.device) -> Tensor:
@@ -35,12 +34,6 @@ def add(a: Tensor, b: Tensor, alpha: float = 1) -> Tensor:
     """`torch.add`, with the memory of a large result from `empty`."""
     alike = (a.shape, a.dtype) == (b.shape, b.dtype) and not b.requires_grad
     return torch.add(a, b, alpha=alpha, out=output_for(a) if alike else None)
-
-
-def spans(length: int, directions: int) -> list[slice]:
-    """Divide a vector into pieces, for each of which all the random directions are drawn in a fraction of a second."""
-    step = max(1, DRAWS // (1024 * max(directions, 1))) * 1024
-    return [slice(at, min(at + step, length)) for at in range(0, length, step)]
 
 
 def all_finite(values: Tensor) -> bool:

@@ -6,7 +6,7 @@ from typing import Any
 from .errors import BadInput
 
 __version__ = "0.10.0"
-REVISION = 11  # raise it when a release changes results beyond rounding; see `runs/store/continuation.py`
+REVISION = 12  # raise it when a release changes results beyond rounding; see `runs/store/continuation.py`
 
 
 def revision_of(settings: Mapping[str, Any]) -> int:

@@ -18,9 +18,9 @@ from .data.client_data import Data, Shards
 from .data.lazy_inputs import LazyInputs
 from .errors import BadInput
 from .failing_views import reshape_failing_views
-from .fast.batched_mlp import Stack
-from .fast.conv_net import ConvNet, channels_last, needs_channels_first
-from .fast.decoder import FusedDecoder
+from .fast.chain import Chain
+from .fast.client_masks import masks_of_samples
+from .fast.layers import channels_last, needs_channels_first
 from .fast.tracing import Traced, trace
 from .layout import Coordinates, Layout, converted_all, named_tensors, shallow_copy
 from .net_kinds import NetKinds
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 TRIAL_BATCH = 4
 # The fields of a world that hold a fast path, or None. Each is valid for one model, and the explicit forward and
 # backward passes also for one loss. `stacks` and `stacking` only say how clients are batched.
-EXPLICIT_PASSES = ("stack", "conv_net", "decoder", "traced", "weighted_passes", "evaluation_paths")
+EXPLICIT_PASSES = ("chain", "traced", "weighted_passes", "evaluation_paths")
 FAST_PATHS = (*EXPLICIT_PASSES, "channels_last")
 
 
@@ -60,14 +60,12 @@ class World:
     dtype: torch.dtype
     device: torch.device
     stacks: bool = True    # whether the net runs under vmap; if not, clients are run one by one
-    stack: Stack | None = None   # the net written out by hand, where it can be …
-    why: str = ""                # … and why it cannot
-    conv_net: ConvNet | None = None   # the same for nets of convolutions, where clients run one by one
+    chain: Chain | None = None   # the model as an explicit pass, if it has one …
+    why: str = ""                # … and why it has none
     mixed: bool = False          # whether products of training are in `half` (torch.autocast); all else is in dtype
     fairness: tuple[Fairness, ...] = ()   # what else counts for clients besides the task's loss
     eligible: Sequence[int] = ()          # the ids that may ever take part, ascending: they are counted, not all
     traffic: Traffic | None = None        # of the network, as expected; None where nothing takes time
-    decoder: FusedDecoder | None = None   # a transformer written out by hand
     common: Data | None = None            # rows that every client has, where the training asks for some
     plain: bool = False                   # whether everything runs in plain PyTorch; `why` gives the reason
     shared_random: bool = False           # whether to seed `numpy.random` and `random`, and so not run in parallel
@@ -102,10 +100,7 @@ class World:
 
     def __post_init__(self) -> None:
         # Users' parts may change the model or loss by `replace`, without `with_net` or `with_task`.
-        if self.decoder and not (self.decoder.net is self.net and getattr(self.task, "by_cross_entropy", False)):
-            object.__setattr__(self, "decoder", None)
-        if self.traced and not (self.traced.net is self.net and self.traced.task is type(self.task)
-                                and self.device.type == "cpu"):
+        if self.traced and not (self.traced.net is self.net and self.traced.task is type(self.task)):
             object.__setattr__(self, "traced", None)
         if self.channels_last is not self.net:
             object.__setattr__(self, "channels_last", None)
@@ -233,7 +228,7 @@ class World:
         return replace(self, **cleared, **changes)
 
     def fused(self, *, always: bool = False) -> World:
-        """Give a derived world explicit passes again, if it trains a sequential MLP by cross-entropy.
+        """Give a derived world explicit passes again, if it trains a Sequential by cross-entropy.
 
         Args:
             always: Do so even if the run trains its clients one by one.
@@ -246,7 +241,12 @@ class World:
         """
         if self.mixed or not (self.stacks or always):
             return self
-        return replace(self, stack=Stack.of(self.net, self.layout, self.task)[0])
+        if not (self.task.by_cross_entropy and type(self.net) is nn.Sequential and isinstance(self.shards.x, Tensor)):
+            return self
+        if self.net not in _CHAINS:
+            _CHAINS[self.net] = trace(self.net, self.layout, self.shards.x[:1])
+        chain = _CHAINS[self.net]
+        return self if chain is None or chain.dropouts else replace(self, chain=chain)
 
     def vectorised(self) -> World:
         """Batch a model that is known to support vmap, even if the run trains its clients one by one.
@@ -266,19 +266,29 @@ class World:
         return self.plain and self.channels_last is None and not has_passes
 
     @property
-    def layers(self) -> ConvNet | None:
-        """The model as explicit passes for one client, if it has been traced."""
-        return self.traced.layers if self.traced else self.conv_net
+    def layers(self) -> Chain | None:
+        """The model as an explicit pass that computes the task's loss, also on the plain path."""
+        return self.traced.layers if self.traced else self.chain
+
+    @property
+    def plain_passes(self) -> Traced | None:
+        """The traced layers of a model on the plain path, whose loss may need class weights."""
+        return self.weighted_passes.traced if self.weighted_passes else self.traced
+
+    def by_plain_passes(self) -> World:
+        """The world whose gradients are those of `plain_passes`, for code that supplies masks and class weights."""
+        assert self.plain_passes is not None
+        return replace(self, plain=False, chain=self.plain_passes.layers, traced=None, weighted_passes=None)
 
     @property
     def separates_samples(self) -> bool:
         """Whether the loading, the model and the loss are known to treat the samples of a batch independently."""
-        return (self.stack is not None or self.layers is not None) and isinstance(self.shards.x, Tensor)
+        return self.layers is not None and isinstance(self.shards.x, Tensor)
 
     @property
     def is_mlp(self) -> bool:
         """Whether the model runs as linear layers, with or without dropout."""
-        return (self.traced.stack if self.traced else self.stack) is not None
+        return self.layers is not None and not self.layers.convolves
 
     @property
     def head(self) -> frozenset[str]:
@@ -339,25 +349,19 @@ class World:
         own = [buffer for buffer in self.layout.buffers if buffer.name.startswith(prefix)]
         layout = Layout.of(net, tuple(b.name[len(prefix):] for b in own if b.name not in self.layout.server_buffers))
         first = self.layout.offsets[self.layout.names.index(f"nets.{kind}.{layout.names[0]}")]
-        one = replace(self.with_net(net, layout).fused(), sent=Coordinates((), layout.total),
-                      conv_net=None if self.mixed or self.plain else self._conv_net_of(net, layout))
+        one = replace(self.with_net(net, layout).fused(always=not self.plain), sent=Coordinates((), layout.total))
         if own:   # they follow the parameters of all models
             spans = [(first, layout.buffers[0].offset), *((b.offset, b.shape.numel()) for b in own)]
             return one, torch.cat([torch.arange(at, at + size, device=self.device) for at, size in spans])
         return one, slice(first, first + layout.total)
 
-    def _conv_net_of(self, net: nn.Module, layout: Layout) -> ConvNet | None:
-        if not (self.task.by_cross_entropy and type(net) is nn.Sequential and nn.Conv2d in map(type, net)):
-            return None
-        if net not in _CONV_NETS:
-            _CONV_NETS[net] = trace(net, layout, self.shards.x[:1])
-        return _CONV_NETS[net]
-
     def forward(self, w: Tensor, x: Tensor) -> Tensor:
         """The outputs [C, B, K] of C models with weights w [C, P], each on its own batch x [C, B, ...]."""
         if self.plain:
             return torch.stack([plain_path.forward(self, row, x[i]) for i, row in enumerate(w)])
-        return self.map_batched(self._one, self.layout.views(w), x) if self.stack is None else self.stack.forward(w, x)
+        if self.chain is None or self.chain.convolves:   # see `needs_channels_first`: callers may differentiate this
+            return self.map_batched(self._one, self.layout.views(w), x)
+        return self.chain.outputs(self.layout.views(w), x)
 
     def read(self, w: Tensor, x: Tensor) -> Tensor:
         """The outputs [B, K] of one model with weights w [P] on a batch x [B, ...], for evaluation."""
@@ -368,12 +372,8 @@ class World:
             return self.traced.layers.forward(self.layout.views(w.detach()), x)
         if self.plain:
             return plain_path.forward(self, w.detach(), x.load()[0] if isinstance(x, LazyInputs) else x)
-        if self.stack is not None:
-            return self.stack.forward(w[None], x[None])[0]
-        if self.conv_net is not None:
-            return self.conv_net.forward(self.layout.views(w), x)
-        if self.decoder is not None and (out := self.decoder.forward(w, x)) is not None:
-            return out
+        if self.chain is not None:
+            return self.chain.forward(self.layout.views(w), x)
         tensors = {name: channels_last(t) for name, t in self.layout.views(w).items()}
         return torch.func.functional_call(_mine(self.net, train=False), tensors, (channels_last(x),))
 
@@ -398,24 +398,23 @@ class World:
         return torch.func.functional_call(_mine(self.net), tensors, (x,))
 
     def gradient(self, w: Tensor, x: Tensor, y: Tensor, share: Tensor,
-                 beside: Beside | None = None) -> tuple[Tensor, Tensor]:
+                 beside: Beside | None = None, masks: Sequence[Tensor] = ()) -> tuple[Tensor, Tensor]:
         """The gradient [C, P] and mean loss [C] of each client at its own weights w [C, P].
 
         x [C, B, ...] and y [C, B] are the batches, and share [C, B] is each sample's weight in its client's mean. With
-        `beside`, the penalties of fairness parts are included in the gradient but not in the returned loss.
+        `beside`, the penalties of fairness parts are included in the gradient but not in the returned loss. An
+        explicit pass draws its dropout `masks` unless they are given.
         """
         if self.plain and not self.traced:
             rows, each = zip(*(plain_path.gradient(self, w[i], x[i], y[i], share[i], its)
                                for i, its in enumerate(beside or [None] * len(w))), strict=True)
             return torch.stack(rows), torch.stack(each)
-        if self.stack is not None:
+        if (chain := self.layers) is not None:
             penalty = None if beside is None else partial(self.penalty, y, share, beside)
-            return self.stack.gradient(w, x, y, share, penalty)
-        if self.by_hand:
-            g = torch.zeros_like(w)
-            return g, self.add_gradient(w, g, x, y, share, 1.0, beside)
-        if self.decoder is not None and beside is None and (both := self.decoder.gradient(w, x, y, share)):
-            return both
+            g, own = torch.zeros_like(w), chain.tensors(self.layout.views(w.detach() if self.plain else w))
+            gradient = chain.gradient(own, x, y, share, masks or masks_of_samples(chain, share), penalty)
+            gradient.add_to(chain.tensors(self.layout.views(g)))
+            return g, gradient.losses
         found, losses = self.gradients(w, x, y, share, beside)
         return self.layout.rows(found), losses
 
@@ -423,29 +422,6 @@ class World:
     def reads_tokens(self) -> bool:
         """Whether the inputs are tokens that the model embeds."""
         return any(isinstance(module, nn.Embedding) for module in self.net.modules())
-
-    @property
-    def by_hand(self) -> bool:
-        """Whether `add_gradient` is available, which it is when clients train traced layers one by one."""
-        return self.layers is not None and not self.stacks
-
-    def add_gradient(self, w: Tensor, into: Tensor, x: Tensor, y: Tensor, share: Tensor, alpha: float,
-                     beside: Beside | None = None) -> Tensor:
-        """into [C, P] += alpha gradient, in place; `into` may be w itself. Returns the losses [C]."""
-        assert self.layers is not None
-        losses = []
-        for i, its in enumerate(beside or [None] * len(w)):
-            real = share[i].nonzero()[:, 0] if self.plain else slice(None)   # padding must draw no dropout masks
-            inputs, labels, shares = x[i, real], y[i, real], share[i, real]
-            if not len(labels):
-                losses.append(w.new_zeros(1))
-                continue
-            penalty = None if its is None else partial(self.penalty, labels[None], shares[None],
-                                                       Beside(its.group[:, real], its.told))
-            mine = self.layout.views(w[i].detach())
-            target = mine if into is w else self.layout.views(into[i])
-            losses.append(self.layers.add(mine, target, inputs, labels, shares, alpha, penalty))
-        return torch.cat(losses)
 
     def penalty(self, y: Tensor, share: Tensor, beside: Beside, outputs: Tensor) -> Tensor:
         """The penalty [C] that fairness parts add to each client's mean loss, given its outputs [C, B, K]."""
@@ -502,7 +478,7 @@ def _at(batched: Any, i: int) -> Any:
 
 
 _NETS = threading.local()
-_CONV_NETS: WeakKeyDictionary[nn.Module, ConvNet | None] = WeakKeyDictionary()
+_CHAINS: WeakKeyDictionary[nn.Module, Chain | None] = WeakKeyDictionary()
 
 
 def _mine(net: nn.Module, train: bool = True) -> nn.Module:

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import torch
 
-from ..core import kernels
 from ..core.threads import float32_convolutions, float32_products, is_deterministic
 from ..core.user_code.user_objects import code_versions
 from ..core.version import REVISION, __version__
@@ -28,7 +27,7 @@ def settings(plan: Plan, executor: Executor) -> Settings:
     """The settings of a run with this plan and settled executor, as JSON values."""
     return {
         **_placement(plan, executor),
-        **_environment(plan),
+        **_environment(),
         **_privacy(plan),
         **_model_size(plan),
         **_metrics(plan),
@@ -54,15 +53,13 @@ def _placement(plan: Plan, executor: Executor) -> Settings:
     return placement
 
 
-def _environment(plan: Plan) -> Settings:
-    has_kernels = plan.world.device.type == "cpu" and kernels.available()
+def _environment() -> Settings:
     return {
         "fedlab_widgets": __version__,
         "torch": torch.__version__,
         "python": platform.python_version(),
         "machine": platform.machine(),
         "processor": _processor(),
-        "kernels": "in C" if has_kernels else "of torch",
     }
 
 

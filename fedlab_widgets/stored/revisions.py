@@ -34,6 +34,7 @@ class Change(Enum):
     FROZEN_BACKBONES = 9, "pretrained BatchNorm statistics were trained under adapters and privacy too"
     FILE_CAVEAT = 10, "under secret noise, no caveat was recorded if epsilon did not hold for the user's file"
     BOUNDED_MEAN_PRICES = 11, "parity prices did not limit the mean price of a client"
+    BULK_DIRECTIONS = 12, "the shared random directions came from another generator"
 
     def __init__(self, revision: int, before: str) -> None:
         self.revision = revision

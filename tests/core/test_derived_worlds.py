@@ -15,8 +15,8 @@ from fedlab_widgets.engine.plan import prepare
 pytestmark = pytest.mark.slow
 
 MODELS = {
-    "stack": lambda: nn.Sequential(nn.Flatten(), nn.Linear(64, 10)),
-    "conv_net": lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.ReLU(), nn.Flatten(), nn.Linear(72, 10)),
+    "mlp": lambda: nn.Sequential(nn.Flatten(), nn.Linear(64, 10)),
+    "convolution": lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.ReLU(), nn.Flatten(), nn.Linear(72, 10)),
     "traced": lambda: nn.Sequential(nn.Flatten(), nn.Linear(64, 4), nn.ReLU(), nn.Dropout(1e-12), nn.Linear(4, 10)),
 }
 
@@ -31,8 +31,8 @@ def test_a_derived_world_has_the_gradient_of_its_own_model_and_loss(some, path):
     torch.manual_seed(0)
     e = some(net=MODELS[path](), precision="float64")
     plan = prepare(e, world_of(e, torch.device("cpu")))
-    world = plan.world if path == "stack" else fl.OneByOne().path(plan).world
-    assert getattr(world, path) and getattr(world.with_task(fl.Digits(), same_loss=True), path)
+    world = plan.world if path == "mlp" else fl.OneByOne().path(plan).world
+    assert world.layers and world.with_task(fl.Digits(), same_loss=True).layers
     other = nn.Sequential(nn.Flatten(), nn.Linear(64, 3), nn.Tanh(), nn.Linear(3, 10)).double()
     x, y = world.trial_batch(4)
     for derived, net, task in [(world.with_net(other), other, world.task),
@@ -55,7 +55,7 @@ def test_a_distillation_loss_trains_alike_in_plain_pytorch(some, tmp_path):
 
 def test_no_part_outside_local_training_touches_a_fast_path():
     fields = "|".join([*FAST_PATHS, "stacks", "vmaps", "stacking"])
-    touches = re.compile(rf"world\.({fields}|layers|by_hand|is_mlp)\b|\b({fields})=|import .*\bStack\b"
+    touches = re.compile(rf"world\.({fields}|layers|plain_passes|is_mlp)\b|\b({fields})=|import .*\bChain\b"
                          r"|replace\([\w.]*world,.*\b(net|task)=")
     package = Path(fl.__file__).parent
     files = {*package.glob("parts/**/*.py"), *package.glob("contrib/**/*.py")} - {*package.glob("parts/local/*.py")}

@@ -8,13 +8,13 @@ import torch
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from scipy import stats
 
-from fedlab_widgets.core.random import secret, seeds
-from fedlab_widgets.core.random.numpy_normals import TILE, numpy_normals
+from fedlab_widgets.core.random import bulk, secret, seeds
 
 KEYS = seeds.keys(0, "noise", 0, torch.arange(6))
 DOUBLE = torch.zeros((), dtype=torch.float64)
 DRAWS = {
-    "seeded": lambda n: numpy_normals(KEYS, n, torch.float64),
+    "seeded": lambda n: seeds.normals(KEYS, n, torch.float64),
+    "bulk": lambda n: bulk.normals(KEYS, n).double(),
     "secret": lambda n: secret.normals(KEYS, n, DOUBLE),
 }
 
@@ -24,16 +24,22 @@ def known_keys(monkeypatch):
     monkeypatch.setattr(secret, "urandom", random.Random(0).randbytes)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("dtype", [torch.float32, torch.float64])
-@pytest.mark.parametrize("n", [1, 2, 17, 7001, 2 * TILE, 2 * TILE + 3])
-def test_numpy_gives_the_numbers_of_the_definition_and_of_the_kernel(n, dtype):
-    buffer_size = np.getbufsize()
-    for keys in (KEYS, KEYS[0], KEYS[:0], KEYS[::2], KEYS.view(2, 3).T):
-        found = numpy_normals(keys, n, dtype)
-        assert torch.equal(found, seeds._draw(keys, n, 2, dtype, seeds._box_muller))
-        torch.testing.assert_close(found, seeds.normals(keys, n, dtype), rtol=2e-7, atol=1e-12)
-    assert np.getbufsize() == buffer_size
+@pytest.mark.parametrize("n", [0, 1, 17, 7001, 2 * bulk.PAIRS + 3])
+def test_bulk_numbers_depend_on_their_key_alone(n):
+    together = bulk.normals(KEYS.view(2, 3), n).flatten(0, 1)
+    assert together.equal(torch.stack([bulk.normals(key, n) for key in KEYS]))
+    assert bulk.normals(KEYS[:0], n).shape == (0, n)
+    torch.testing.assert_close(bulk.normals(KEYS, n, torch.float64).float(), together, rtol=0, atol=1e-3)
+
+
+def test_every_bit_of_a_key_changes_the_bulk_numbers():
+    noise = bulk.normals(torch.tensor([0, -(2**63), *(2**bit for bit in range(63))]), 4096)
+    assert (noise.corrcoef() - torch.eye(65)).abs().max() < 6 / 4096**0.5
+
+
+def test_bulk_numbers_never_change():
+    """Stored runs draw their directions again."""
+    assert bulk.normals(torch.tensor(-7), 3).tolist() == pytest.approx([0.0408383, 0.7404741, -0.5520722], abs=1e-6)
 
 
 @pytest.mark.slow

@@ -96,9 +96,9 @@ class Reverse(torch.autograd.Function):
 RELATIVES = {
     "mlp": ("fused", lambda: mlp(lambda m, x: m.c(m.b(F.relu(m.a(x.reshape(-1, 64)), inplace=True)).tanh()))),
     "mlp, log-softmax": ("fused", lambda: mlp(lambda m, x: m.c(m.b(m.a(x.flatten(1)).relu())).log_softmax(-1))),
-    "mlp, dropout": ("traced stack", lambda: mlp(dropped)),
-    "mlp, one dropout rate": ("traced stack", lambda: around(lambda m, x: m.drop(x.relu()))),
-    "mlp, dropout on inputs and before relu": ("traced stack", lambda: nn.Sequential(
+    "mlp, dropout": ("traced", lambda: mlp(dropped)),
+    "mlp, one dropout rate": ("traced", lambda: around(lambda m, x: m.drop(x.relu()))),
+    "mlp, dropout on inputs and before relu": ("traced", lambda: nn.Sequential(
         nn.Flatten(), nn.Dropout(0.1), nn.Linear(64, 9, bias=False), nn.Dropout(), nn.ReLU(), nn.Linear(9, 3))),
     "mlp, dropout after tanh": ("traced", lambda: around(lambda m, x: m.drop(x.tanh()))),
     "mlp, dropout before sigmoid": ("traced", lambda: around(lambda m, x: m.drop(x).sigmoid())),
@@ -153,7 +153,7 @@ PRIVATE = {
         nn.ReLU(), nn.MaxPool2d(2, 1), nn.Flatten(), nn.Linear(24, 3))),
     "opacus, dropout": ("traced", lambda: lenet(lambda m, x: classic(m, F.dropout(x, 0.2, m.training)),
                                                 drop=nn.Dropout2d(0.4))),
-    "opacus, mlp with dropout": ("traced stack", lambda: mlp(dropped)),
+    "opacus, mlp with dropout": ("traced", lambda: mlp(dropped)),
     "opacus, group norm": ("vmap", lambda: opacus(two=nn.Sequential(nn.Conv2d(2, 4, 2, 2), nn.GroupNorm(2, 4)))),
     "opacus, hook": ("plain", lambda: hooked(opacus(), "one")),
     "opacus, branch on values": ("plain", lambda: opacus(lambda m, x: strided(m, x / 2 if x.max() > 2.5 else x))),

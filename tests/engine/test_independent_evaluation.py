@@ -145,7 +145,7 @@ EDITS = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("edit", EDITS)
-def test_a_personalised_module_uses_the_kernels_if_only_its_weights_differ(edit):
+def test_a_personalised_module_uses_the_explicit_pass_if_only_its_weights_differ(edit):
     class Edited(fl.Method):
         def personal(self, model, loader, client):
             EDITS[edit](model)

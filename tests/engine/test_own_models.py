@@ -17,8 +17,8 @@ from .architectures import ARCHITECTURES, BATCH, LR, SIZES, Model, build, datase
 
 pytestmark = pytest.mark.filterwarnings("ignore:the outer variable draws")
 SGD = partial(torch.optim.SGD, lr=LR, momentum=0.5, weight_decay=0.01)
-PATHS = {"named layers": "fused", "functional mlp": "vmap", "cnn": "one net at a time",
-         "cnn with view": "plain", "dropout": "one net at a time"}
+PATHS = {"named layers": "fused", "functional mlp": "fused", "cnn": "fused",
+         "cnn with view": "one net at a time", "dropout": "fused"}
 RANDOM_IN_EVAL = ("variational",)
 # One architecture for each path, and for each kind of state, randomness, input and loss.
 DISTINCT = [*PATHS, "batch norm and dropout", "reassigned buffer", "numpy noise", "frozen backbone", "feature hook",

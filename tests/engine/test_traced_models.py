@@ -8,7 +8,7 @@ from torch import nn
 from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.fast import batched_mlp
+from fedlab_widgets.core.fast import client_masks
 from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
@@ -36,10 +36,10 @@ def way(world):
     if world.stacking:
         return "stacked"
     if world.traced:
-        return "traced stack" if world.traced.stack else "traced"
+        return "traced"
     if world.plain:
         return "plain" if world.channels_last is None else "channels last"
-    return "fused" if world.stack else "conv" if world.conv_net else "vmap"
+    return "fused" if world.is_mlp else "conv" if world.chain else "vmap"
 
 
 def one_round(plan, executor):
@@ -118,7 +118,7 @@ def test_fairness(fairness):
     e = fl.Experiment(task=fl.TwoGaussians(rows=200), partition=fl.Quantity(clients=2), precision="float64",
                       net=lambda shape, outputs: nn.Sequential(nn.Linear(shape[0], 4), nn.Dropout(), nn.Linear(4, 2)),
                       fairness=fairness, local=SGD)
-    assert_equals_plain(e, "traced stack")
+    assert_equals_plain(e, "traced")
 
 
 @pytest.mark.slow
@@ -128,14 +128,13 @@ def test_negative_log_likelihood_is_cross_entropy_only_after_a_log_softmax():
     assert_equals_plain(experiment("lenet", loss=nn.NLLLoss()), "channels last")
 
 
-def test_masks_drawn_layer_by_layer(monkeypatch):
-    monkeypatch.setattr(batched_mlp, "bernoulli_concatenates", lambda: False)
-    assert_equals_plain(experiment("mlp, one dropout rate"), "traced stack")
-
-
-def test_without_a_compiler(monkeypatch):
-    monkeypatch.setenv("FEDLAB_COMPILE", "0")
-    assert_equals_plain(experiment("mlp, dropout"), "traced stack")
+@pytest.mark.parametrize("at_once", [0, client_masks.AT_ONCE])
+@pytest.mark.parametrize("local", [SGD, fl.Adam(batch=8, epochs=2)], ids=["sgd", "adam"])
+def test_stacked_clients_get_the_masks_of_their_modules(local, at_once, monkeypatch):
+    monkeypatch.setattr(client_masks, "AT_ONCE", at_once)
+    e = experiment("mlp, dropout", local=local)
+    assert ready(e, None, "cpu")[1].chunk > 2
+    assert_equals_plain(e, "traced")
 
 
 @pytest.mark.slow
@@ -144,7 +143,7 @@ def test_without_a_compiler(monkeypatch):
     ("opacus, dropout", {"sizes": (200,), "local": seeded_dp_sgd(batch=170, steps=2)})])
 def test_threads_change_no_bit(name, changes):
     e = experiment(name, precision="float32", **changes)
-    torch.testing.assert_close(trained(e, fl.OneByOne(1))[1], trained(e, fl.OneByOne(3))[1], rtol=0, atol=0)
+    torch.testing.assert_close(*(trained(e, fl.Stacked(2, workers=count))[1] for count in (1, 3)), rtol=0, atol=0)
 
 
 @pytest.mark.slow

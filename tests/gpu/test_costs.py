@@ -11,7 +11,7 @@ from fedlab_widgets.cli.gpu_check import rounds
 
 # The counts depend on the numbers of clients, steps and layers, and not on the layers' sizes.
 SIZE = Size(clients=10, cohort=10, samples=200, test=1000, side=8, width=2)
-MOST_LAUNCHES = {"CNN with Dropout": 0.5, "ResNet-18": 0.5}   # 1.15 times the loop's for the others
+MOST_LAUNCHES = {"CNN with Dropout": 0.3, "ResNet-18": 0.5}   # 1.15 times the loop's for the others
 
 
 def second_round(card, steps):

@@ -54,9 +54,9 @@ def trained(plan, executor, rounds=1):
     return values
 
 
-def assert_equals_plain(e, rounds=1, tolerance=1e-9, device="cuda"):
+def assert_equals_plain(e, rounds=1, tolerance=1e-9, device="cuda", way="vmap"):
     plan, executor = ready(e, None, device)
-    assert (executor.way, executor.chunk) == ("vmap", len(SIZES)), plan.world.obstacle
+    assert (executor.way, executor.chunk) == (way, len(SIZES)), plan.world.obstacle
     expected = trained(replace(plan, world=plan.world.as_plain("")), fl.OneByOne(plain=True), rounds)
     torch.testing.assert_close(trained(plan, executor, rounds), expected, rtol=tolerance, atol=tolerance)
 
@@ -82,6 +82,10 @@ def cnn(*middle):
 
 def dropout_only():
     return cnn(nn.Dropout2d(0.3))
+
+
+def untraceable():
+    return cnn(nn.Dropout2d(0.3), nn.Softsign())
 
 
 def frozen():
@@ -145,6 +149,22 @@ def test_methods_equal_plain_pytorch(gpu, name):
         assert_equals_plain(experiment(cnn, **(METHODS | WITH_STATE)[name]), rounds=1 + (name in WITH_STATE))
 
 
+@pytest.mark.parametrize("fields", [
+    METHODS["epochs"], METHODS["class weights"], WITH_STATE["Adam"],
+    {"local": fl.PrivateSGD(batch=2, steps=2, noise_multiplier=1.0, secret_noise=False)}],
+    ids=["sgd", "class weights", "adam", "dp"])
+def test_the_explicit_pass_with_dropout_equals_plain_pytorch(gpu, fields):
+    with gpu():
+        assert_equals_plain(experiment(dropout_only, **fields), way="fused")
+
+
+def test_many_samples_are_shuffled_alike_on_the_gpu(gpu, monkeypatch):
+    monkeypatch.setattr("fedlab_widgets.parts.local.batches.ON_HOST", 0)
+    with gpu() as card:
+        assert_equals_plain(experiment(dropout_only), way="fused")
+    assert card.operators["sort"]
+
+
 @pytest.mark.parametrize("kind, precision, tolerance", [("mps", "float32", 1e-4), ("cuda", "fp16-mixed", 0.005)])
 def test_other_precisions(gpu, kind, precision, tolerance):
     with gpu(kind=kind):
@@ -167,7 +187,7 @@ def test_attention_equals_the_fused_function(options):
 
 
 @pytest.mark.parametrize("net, local", [
-    (cnn, SGD), (dropout_only, fl.PrivateSGD(batch=2, steps=2, noise_multiplier=1.0, secret_noise=False))],
+    (cnn, SGD), (untraceable, fl.PrivateSGD(batch=2, steps=2, noise_multiplier=1.0, secret_noise=False))],
     ids=["sgd", "dp"])
 def test_results_do_not_depend_on_the_chunk(gpu, net, local):
     with gpu():
@@ -282,13 +302,14 @@ def test_private_gradients_are_clipped_one_by_one_with_masks_of_their_own(gpu):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("limits", [{}, {"FEW": 0}, {"HELD_ON_GPU": 200}], ids=["stacked", "traced", "in pieces"])
+@pytest.mark.parametrize("limits", [{}, {"HELD_ON_GPU": 200}], ids=["stacked", "in pieces"])
 def test_private_training_equals_plain_pytorch(gpu, monkeypatch, limits):
     for name, value in limits.items():
         monkeypatch.setattr(clipped_gradients, name, value)
     local = fl.PrivateSGD(batch=3, steps=2, clip=0.5, noise_multiplier=1.0, secret_noise=False)
     with gpu():
-        assert_equals_plain(experiment(lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.Flatten(), nn.Linear(8, 3)), local))
+        assert_equals_plain(experiment(lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.Flatten(), nn.Linear(8, 3)), local),
+                            way="fused")
 
 
 @pytest.mark.release
@@ -303,10 +324,10 @@ def test_private_training_keeps_class_weights(gpu):
 @pytest.mark.release
 def test_tf32_does_not_change_the_path(gpu):
     x, y = torch.rand(16, 1, 28, 28), torch.arange(16) % 4
-    for net in (fl.CNN(hidden=8), fl.CNN(hidden=8, batch_norm=True)):
+    for net, path in ((fl.CNN(hidden=8), "fused"), (fl.CNN(hidden=8, batch_norm=True), "vmap")):
         with gpu(tf32=True):
             e = fl.Experiment(task=fl.from_arrays(x, y), net=net, partition=fl.IID(clients=2))
-            assert settings(*ready(e, None, "cuda"))["path"] == "vmap"
+            assert settings(*ready(e, None, "cuda"))["path"] == path
 
 
 def wide():

@@ -13,8 +13,10 @@ from pathlib import Path
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.random import noise
 from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.user_code import user_objects
+from fedlab_widgets.parts.local import private_loop
 from fedlab_widgets.stored.migration import migrated, migrated_path
 from fedlab_widgets.widgets.lab import open_labs
 from fedlab_widgets.widgets.state import session as lab_session
@@ -113,7 +115,8 @@ def test_a_run_keeps_its_split(script, shown, name):
 @pytest.mark.parametrize(
     "name", [name for name in RUNS if name.endswith("stopped") and ("builtin" in name or "private" not in name)]
 )
-def test_a_stopped_run_resumes_to_the_result_of_the_release(script, name):
+def test_a_stopped_run_resumes_to_the_result_of_the_release(script, name, monkeypatch):
+    monkeypatch.setattr(private_loop, "step_normals", noise.normals)  # the release's generator of DP-SGD's noise
     before = lines("stored")
     objects = {"task": script["table"]()} if "table" in name else {}
     with warnings.catch_warnings(record=True, action="always") as caught:

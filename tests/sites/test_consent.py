@@ -69,7 +69,7 @@ def test_a_server_cannot_make_a_run_look_cheap(direct):
     *MITIGATIONS, *(pytest.param(name, marks=pytest.mark.release) for name in OTHERS)], ids=str)
 def test_mitigations_under_dp_sgd_equal_the_simulation_given_its_noise(fairness, direct, files, declared, monkeypatch):
     constant_noise(monkeypatch, 0.5)
-    monkeypatch.setattr("fedlab_widgets.parts.local.private_loop.normals", secret.normals)
+    monkeypatch.setattr("fedlab_widgets.parts.local.private_loop.step_normals", secret.normals)
     monkeypatch.setattr(seeds, "normals", lambda keys, n, dtype: torch.full((*keys.shape, n), 0.5, dtype=dtype))
     sites = direct(schema=declared, epsilon=8)
     real = sites.run(local=fl.PrivateSGD(epsilon=8, batch=1000, steps=2, lr=1), fairness=fairness, net=fl.Logistic())

@@ -1,4 +1,4 @@
-"""The CPU time of a DP-SGD round on Adult, with seeded and secret noise, with and without the C kernels.
+"""The CPU time of a DP-SGD round on Adult, with seeded and secret noise.
 
     python tests/speed/private_noise.py [OTHER_CHECKOUT]
 
@@ -10,7 +10,6 @@ import subprocess
 import sys
 import time
 from contextlib import ExitStack
-from itertools import product
 from pathlib import Path
 from statistics import median
 
@@ -30,9 +29,7 @@ def serve():
         local = fl.SGD(lr=0.1, epochs=1).private(secret_noise=noise == "secret")
         runs[noise] = ready(fl.Experiment(local=local), None, "cpu", workers=1)
     for line in sys.stdin:
-        noise, kernels = line.split()
-        os.environ["FEDLAB_COMPILE"] = "1" if kernels == "with" else "0"
-        plan, executor = runs[noise]
+        plan, executor = runs[line.strip()]
         state = begin(plan)
         with one_thread():
             start = time.process_time()
@@ -46,19 +43,19 @@ def worker_for(checkout):
     return subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, encoding="utf-8")
 
 
-def milliseconds(worker, *setting):
-    print(*setting, file=worker.stdin, flush=True)
+def milliseconds(worker, noise):
+    print(noise, file=worker.stdin, flush=True)
     return 1000 * float(worker.stdout.readline())
 
 
 def compare(checkouts):
     with ExitStack() as stack:
         workers = [stack.enter_context(worker_for(checkout)) for checkout in checkouts]
-        for noise, kernels in product(("seeded", "secret"), ("with", "without")):
-            times = [[milliseconds(worker, noise, kernels) for worker in workers] for _ in range(REPEATS)]
+        for noise in ("seeded", "secret"):
+            times = [[milliseconds(worker, noise) for worker in workers] for _ in range(REPEATS)]
             own, *others = map(median, zip(*times, strict=True))
             ratios = "".join(f", {own / other:.2f} of the other's {other:.0f} ms" for other in others)
-            print(f"{noise} noise, {kernels} kernels: {own:.0f} ms{ratios}", flush=True)
+            print(f"{noise} noise: {own:.0f} ms{ratios}", flush=True)
 
 
 if __name__ == "__main__":

@@ -22,7 +22,7 @@ import transformers
 
 import fedlab_widgets as fl
 from fedlab_widgets.contrib.seeded_updates import seeded_projection
-from fedlab_widgets.core.random import seeds
+from fedlab_widgets.core.random import bulk, seeds
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
@@ -75,9 +75,9 @@ def measure(method, args):
         return model(x, labels=x, use_cache=False).loss
 
     if method == "fedkseed":
-        step, ours, torchs = torch.no_grad()(lambda: (loss(), loss())), seeds.normals, room.normal_
+        step, ours, torchs = torch.no_grad()(lambda: (loss(), loss())), bulk.normals, room.normal_
     else:   # a truncated normal number needs at least a uniform one
-        step, ours, torchs = lambda: (loss().backward(), model.zero_grad()), seeds.uniforms, room.uniform_
+        step, ours, torchs = lambda: (loss().backward(), model.zero_grad()), bulk.uniforms, room.uniform_
     state, rows = begin(plan), []
     for _ in range(1 + args.repeats):   # the first is a warm-up
         state, took, numbers = timed_round(plan, state)

@@ -4,7 +4,7 @@ Two kinds. Directions of one's own come from one key each (`normals`). Direction
 draws number k from the run's seed and k. A number stands for one direction, so that nothing has to be compared:
 published codes draw integers for seeds, two of which may be the same.
 
-Draws are the same bits alone or together (see `seeds`), and sums are taken entry by entry, a direction at a time, in
+Draws are the same bits alone or together (see `bulk`), and sums are taken entry by entry, a direction at a time, in
 their order: nothing here depends on which clients stand side by side, nor on what is kept in memory.
 """
 
@@ -21,9 +21,8 @@ from torch import Tensor
 from ...core import large_tensors, plain_path
 from ...core.activity import track
 from ...core.float64 import device_for, double
-from ...core.kernels import kernel
 from ...core.layout import Coordinates, Layout
-from ...core.random import seeds
+from ...core.random import bulk, seeds
 from ...core.user_code.module_copy import copy_module
 from ...core.world import World
 
@@ -35,7 +34,7 @@ def normals(keys: Tensor, columns: Coordinates | Layout, dtype: torch.dtype = to
     """Directions z [.., P] of keys [..]: normal (mean 0, variance 1) in the chosen columns (of a layout: in all real
     ones), zero in padding and wherever nothing travels."""
     columns = columns.real if isinstance(columns, Layout) else columns
-    return _placed(seeds.normals(keys, columns.width, dtype), columns)
+    return _placed(bulk.normals(keys, columns.width, dtype), columns)
 
 
 def _placed(values: Tensor, columns: Coordinates) -> Tensor:
@@ -120,13 +119,7 @@ class Pool:
         """sum_k coefficients[.., k] z_k: [.., K] -> [.., P], in the type of the run, summed in float64. Directions that
         have no coefficient but 0 are not drawn."""
         c = double(coefficients).to(device_for(self.world.device))
-        used, sent = (c != 0).reshape(-1, self.K).any(0).nonzero()[:, 0], self.world.sent
-        if c.is_cpu and sent.width and self.world.dtype == torch.float32 and (compiled := kernel("draws")):
-            total, keys = large_tensors.empty((*c.shape[:-1], sent.width), torch.float32, c.device), self.keys[used]
-            for row, factors in zip(total.view(-1, sent.width), c.reshape(-1, self.K), strict=True):
-                for span in track(large_tensors.spans(sent.width, len(used)), "aggregating"):
-                    compiled("sum_normals", len(used), keys, factors[used], span.start, len(row[span]), row[span])
-            return _placed(total.to(self.world.device), sent)
+        used = (c != 0).reshape(-1, self.K).any(0).nonzero()[:, 0]
         total = c.new_zeros(*c.shape[:-1], self.world.layout.total)
         for some in track(used.split(max(1, BLOCK // self.world.layout.total)), "aggregating"):
             for k, z in zip(some.tolist(), self.rows(some), strict=True):

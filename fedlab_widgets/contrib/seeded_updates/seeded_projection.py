@@ -7,15 +7,13 @@ from torch import Tensor
 from ...core import large_tensors
 from ...core.activity import track
 from ...core.float64 import double
-from ...core.kernels import Kernel, kernel
-from ...core.random import seeds
+from ...core.random import bulk, seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import VALUES
 from ...parts.encode.base import Encode
 
 TILE = 1 << 20   # numbers of directions drawn at once
-LONG = 1 << 14   # entries of a tensor from which the C kernel's series for the truncated normal is exact in float32
 
 
 @part
@@ -65,10 +63,6 @@ class SeededProjection(Encode):
         coefficients, first = rows.new_zeros(len(rows), self.count), budgets.cumsum(1) - budgets
         for l, x in enumerate(track(pieces, "aggregating")):
             scale = 1 / (variance(x.shape[1]) * budgets[:, l].clamp(min=1))
-            if compiled := _kernel(x):
-                for i, (at, count) in enumerate(zip(first[:, l].tolist(), budgets[:, l].tolist(), strict=True)):
-                    coefficients[i, at:at + count] = _project(compiled, _keys(keys[i], l, count), x[i]) * scale[i]
-                continue
             for k, v in directions(keys, l, budgets[:, l], x):
                 number = k + torch.arange(len(v), device=v.device)[:, None]
                 place, there = (first[:, l] + number).clamp(max=self.count - 1), number < budgets[:, l]
@@ -81,11 +75,6 @@ class SeededProjection(Encode):
         rows = large_tensors.empty((len(keys), space.width), coefficients.dtype, coefficients.device)
         first = budgets.cumsum(1) - budgets
         for l, x in enumerate(track(rows.split(_sizes(space), 1), "aggregating")):   # views of rows
-            if compiled := _kernel(x):
-                for i, (at, count) in enumerate(zip(first[:, l].tolist(), budgets[:, l].tolist(), strict=True)):
-                    own = coefficients[i, at:at + count].contiguous()
-                    _reconstruct(compiled, _keys(keys[i], l, len(own)), own, x[i])
-                continue
             x.zero_()
             for k, v in directions(keys, l, budgets[:, l], x):
                 for i, each in enumerate(v, start=k):   # one after another, so that bits depend on no tile or chunk
@@ -120,32 +109,9 @@ def _sizes(space) -> list[int]:
     return [size for block in space.blocks for size in block.sizes]
 
 
-def _kernel(x: Tensor) -> Kernel | None:
-    """The C kernel for a tensor's entries x [C, d], if it applies. It draws the directions without storing them."""
-    return kernel("draws", x) if x.shape[1] >= LONG and x.dtype == torch.float32 and x.stride(1) == 1 else None
-
-
-def _keys(key: Tensor, l: int, count: int) -> Tensor:
-    return seeds.fold(seeds.fold(key, l), torch.arange(count))
-
-
 def _edge(d: int) -> float:
     """The probability that a standard normal number is within 1 / sqrt(d) of zero."""
     return math.erf(1 / math.sqrt(2 * d))
-
-
-def _project(compiled: Kernel, keys: Tensor, x: Tensor) -> Tensor:
-    """The inner products [K] of x [d] with the directions of keys [K]."""
-    products = torch.zeros(len(keys), dtype=torch.float64)
-    for span in track(large_tensors.spans(len(x), len(keys)), "aggregating"):
-        compiled("project", len(keys), keys, _edge(len(x)), span.start, len(x[span]), x[span], products)
-    return products
-
-
-def _reconstruct(compiled: Kernel, keys: Tensor, coefficients: Tensor, out: Tensor) -> None:
-    """Write the sum of the directions of keys [K] times their coefficients [K] to out [d]."""
-    for span in track(large_tensors.spans(len(out), len(keys)), "aggregating"):
-        compiled("sum_truncated", len(keys), keys, coefficients, _edge(len(out)), span.start, len(out[span]), out[span])
 
 
 def directions(keys: Tensor, l: int, budgets: Tensor, x: Tensor):
@@ -156,8 +122,8 @@ def directions(keys: Tensor, l: int, budgets: Tensor, x: Tensor):
     keys, edge = seeds.fold(keys, l), _edge(d)
     for k in track(range(0, most, tile), "aggregating"):
         some = torch.arange(k, min(k + tile, most), device=keys.device)[:, None]
-        u = seeds.uniforms(seeds.fold(keys, some), d)   # the same in every precision
-        yield k, torch.erfinv((2 * u.to(x) - 1) * edge) * math.sqrt(2)
+        u = bulk.uniforms(seeds.fold(keys, some), d)   # the same in every precision
+        yield k, u.to(x).mul_(2).sub_(1).mul_(edge).erfinv_().mul_(math.sqrt(2))
 
 
 def variance(d: int) -> float:

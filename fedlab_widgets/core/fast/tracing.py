@@ -18,15 +18,13 @@ from torch import Tensor, nn
 from torch.overrides import TorchFunctionMode
 
 from ..layout import Layout, shallow_copy
-from .batched_mlp import AFTER, Dense, Stack
-from .conv_net import FLATTEN, ConvNet, Convolution, Dropout, Function, Layer, Linear, MaxPool, Pointwise, Reshape
+from .chain import Chain
+from .layers import FLATTEN, LOG_SOFTMAX, Convolution, Dropout, Function, Layer, Linear, MaxPool, Pointwise, Reshape
 
-POINTWISE = {kind.__name__.lower(): code for kind, code in AFTER.items()}
 # Functions of torch.nn.functional that have no weights, draw no random numbers and treat each sample separately.
 ACTIVATIONS = ("celu", "elu", "gelu", "hardsigmoid", "hardswish", "hardtanh", "leaky_relu", "mish", "relu6", "selu",
                "silu", "softplus")
 POOLS = ("adaptive_avg_pool2d", "adaptive_max_pool2d", "avg_pool2d")
-LOG_SOFTMAX = Function("log_softmax", (1,), {})
 SQUEEZE = Reshape(())
 
 
@@ -36,16 +34,15 @@ class Untraceable(Exception):
 
 @dataclass(frozen=True)
 class Traced:
-    """The layers of a model that otherwise runs in plain PyTorch. They train one client at a time and draw the same
-    dropout masks as the module would."""
+    """The layers of a model that otherwise runs in plain PyTorch. They get the same dropout masks as the module."""
 
     net: nn.Module        # what was traced ...
     task: type            # ... and for which kind of loss
-    layers: ConvNet
-    stack: Stack | None   # the same, if all weights are in linear layers
+    layers: Chain
+    stacks: bool = False   # whether the run's local training takes several clients at once
 
 
-def trace(net: nn.Module, layout: Layout, sample: Tensor, single_logit: bool = False) -> ConvNet | None:
+def trace(net: nn.Module, layout: Layout, sample: Tensor, single_logit: bool = False) -> Chain | None:
     """The layers of a module without hooks.
 
     Args:
@@ -66,43 +63,15 @@ def trace(net: nn.Module, layout: Layout, sample: Tensor, single_logit: bool = F
         return None
     copy = shallow_copy(net)   # `forward` may store the stand-in in an attribute
     try:
-        training = _layers(copy, layout, sample, single_logit)
-        evaluation = _layers(copy.eval(), layout, sample, single_logit)
+        training, products = _layers(copy, layout, sample, single_logit)
+        evaluation, _ = _layers(copy.eval(), layout, sample, single_logit)
     except Exception:   # a user's code can fail on the stand-in in any way
         return None
     same = [layer for layer in training if not isinstance(layer, Dropout)] == evaluation
-    return ConvNet.of_layers(training) if same else None
+    return Chain.of(training, products) if same else None
 
 
-def as_stack(net: ConvNet, layout: Layout) -> Stack | None:
-    """The same model as a `Stack`, if it consists of linear layers, their activations and dropout."""
-    offsets = dict(zip(layout.names, layout.offsets, strict=True))
-    shapes = dict(zip(layout.names, layout.shapes, strict=True))
-    logarithms = net.layers[-1] == LOG_SOFTMAX
-    dense: list[Dense] = []
-    rates: list[float] = []
-    masked, mask = 0, -1
-    for layer in net.layers[:len(net.layers) - logarithms]:
-        if isinstance(layer, Linear):
-            outputs, inputs = shapes[layer.weight]
-            bias = -1 if layer.bias is None else offsets[layer.bias]
-            dense.append(Dense(inputs, outputs, offsets[layer.weight], bias, 0, mask=mask))
-            masked, mask = masked + inputs * (mask >= 0), -1
-        elif isinstance(layer, Pointwise) and dense and not dense[-1].after:
-            dense[-1] = dense[-1]._replace(after=layer.kind)
-        elif isinstance(layer, Dropout) and mask < 0 and len(layer.shape) == 1:
-            mask = masked
-            rates.append(layer.rate)
-        elif layer != FLATTEN:
-            return None
-    # A mask commutes with ReLU, whose slope can also be read from the masked output. Neither holds for tanh.
-    if mask >= 0 or dense[-1].after or any(above.mask >= 0 and below.after > POINTWISE["relu"]
-                                           for below, above in zip(dense, dense[1:], strict=False)):
-        return None
-    return Stack(tuple(dense), tuple(rates), logarithms)
-
-
-def _layers(net: nn.Module, layout: Layout, sample: Tensor, single_logit: bool) -> list[Layer]:
+def _layers(net: nn.Module, layout: Layout, sample: Tensor, single_logit: bool) -> tuple[list[Layer], int]:
     recorder = _Recorder(dict(net.named_parameters()), torch.zeros_like(sample))
     with torch.enable_grad(), recorder:
         outputs = net(recorder.latest)
@@ -112,7 +81,7 @@ def _layers(net: nn.Module, layout: Layout, sample: Tensor, single_logit: bool) 
         raise Untraceable
     if not single_logit and recorder.squeezes:
         raise Untraceable
-    return recorder.layers[:-1] if squeezed else recorder.layers
+    return recorder.layers[:-1] if squeezed else recorder.layers, recorder.products
 
 
 class _Opaque:
@@ -160,7 +129,7 @@ class _Recorder(TorchFunctionMode):
         self.names = {id(weight): name for name, weight in weights.items()}
         self.layers: list[Layer] = []
         self.used: list[str] = []
-        self.squeezes = False
+        self.squeezes, self.products = False, 0
         self.value, self.latest = sample, _Activation(self, sample)
         self.failed = self.busy = False   # `failed` outlasts a try block in the user's code
 
@@ -174,8 +143,7 @@ class _Recorder(TorchFunctionMode):
             if x is not self.latest or not torch.is_grad_enabled() or torch.is_autocast_enabled(x.device.type):
                 raise Untraceable
             if (layer := self._layer(func.__name__, rest, kwargs)) is not None:
-                self.value = (self.value.new_zeros(1, len(self.weights[layer.weight])) if isinstance(layer, Linear)
-                              else layer.forward(self.weights, self.value)[0])
+                self._run(layer)
                 self.layers.append(layer)
                 self.latest = _Activation(self, self.value)
             return self.latest
@@ -185,12 +153,20 @@ class _Recorder(TorchFunctionMode):
         finally:
             self.busy = False
 
+    def _run(self, layer: Layer) -> None:
+        if isinstance(layer, Linear):
+            self.value = self.value.new_zeros(1, len(self.weights[layer.weight]))
+        else:
+            self.value = Chain((layer,)).forward(self.weights, self.value)
+        if isinstance(layer, (Linear, Convolution)):
+            self.products += self.weights[layer.weight].numel() * self.value.shape[2:].numel()
+
     def _layer(self, name: str, args: list[Any], kwargs: dict[str, Any]) -> Layer | None:
         """The layer for a call on the latest activation, or None if the call changes nothing."""
         x = self.value
         kwargs.pop("inplace", None)   # only the latest activation is ever used again
-        if name.removesuffix("_") in POINTWISE and not args and not kwargs:
-            return Pointwise(POINTWISE[name.removesuffix("_")])
+        if name.removesuffix("_") in Pointwise.NAMES and not args and not kwargs:
+            return Pointwise(name.removesuffix("_"))
         if name in ("linear", "conv2d", "max_pool2d", "dropout", "dropout2d", "log_softmax"):
             return getattr(self, f"_{name}")(*args, **kwargs)
         if name in ("view", "reshape", "flatten"):
@@ -234,7 +210,7 @@ class _Recorder(TorchFunctionMode):
         if not (training and p):
             return None
         _require(isinstance(p, float) and p < 1)
-        return Dropout(len(self.layers), p, shape or tuple(self.value.shape[1:]))
+        return Dropout(p, shape or tuple(self.value.shape[1:]))
 
     def _dropout2d(self, p: float = 0.5, training: bool = True) -> Layer | None:
         _require(self.value.dim() == 4)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple, Protocol, runtime_checkable
 
 import torch
@@ -60,26 +60,15 @@ class Weighted:
     traced: Traced
     weights: ClassWeights
 
-    @property
-    def stacks(self) -> bool:
-        """Whether several clients can train at once."""
-        return self.traced.stack is not None and not self.traced.stack.dropout
-
     def fits(self, world: World) -> bool:
         """Whether it is valid for a world, which a part may have derived from the probed one."""
-        return (self.traced.net is world.net and self.traced.task is type(world.task) and world.device.type == "cpu"
-                and world.shards.y.dtype == torch.int64)
+        return (self.traced.net is world.net and self.traced.task is type(world.task)
+                and self.weights.values.device == world.shards.y.device and world.shards.y.dtype == torch.int64)
 
     def outputs(self, world: World, weights: dict[str, Tensor], x: Tensor) -> Tensor:
         """What the module returns for a batch in eval mode."""
         outputs = self.traced.layers.forward(weights, x)
         return outputs.reshape(world.logit_shape) if world.logit_shape else outputs
-
-    def unweighted(self, world: World) -> World:
-        """The world whose gradients are those of these passes."""
-        if self.stacks:
-            return replace(world, plain=False, stacks=True, stack=self.traced.stack, weighted_passes=None)
-        return replace(world, traced=self.traced, weighted_passes=None)
 
 
 def separates_weighted_samples(world: World) -> bool:

@@ -3,8 +3,7 @@
 A *key* is one int64 number holding 64 random bits. ``keys`` makes one per client, ``fold`` makes new keys
 from old ones, and everything else turns keys into numbers. There is no state to carry, save or share: the
 draw of a client is the same bits alone or in a batch, in any order and in any chunking. The integers are the
-same on CPU and CUDA; ``normals`` may differ between the two, and with the C kernel, in the last bit, as their log,
-cos and sin do.
+same on CPU and CUDA; ``normals`` may differ between the two in the last bit, as their log, cos and sin do.
 A shorter draw is the start of a longer one from the same key (``permutations`` excepted), so use a key for
 one draw only and ``fold`` it for the next.
 
@@ -21,7 +20,6 @@ True
 from __future__ import annotations
 
 import math
-import sys
 from functools import cache
 from hashlib import blake2b
 
@@ -29,13 +27,9 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from .. import large_tensors
-from ..kernels import kernel
-from .numpy_normals import MULTIPLIERS, WEYL, numpy_normals, supports
-
 _MASK = 0xFFFFFFFF
-_SCHEDULE = np.array([[r * w & _MASK for w in WEYL] for r in range(10)], np.uint32)   # what a round adds to the key
-_HIGH = int(sys.byteorder == "little")   # which half of a 64-bit number in memory is the high one
+_MULTIPLIERS = (0xD2511F53, 0xCD9E8D57)
+_WEYL = (0x9E3779B9, 0xBB67AE85)   # what a round adds to the key
 _DRAW, _FOLD = 0, 1  # the third counter word keeps draws and sub-keys of one key apart
 _SLAB, _WIDE = 1 << 14, 1 << 22   # blocks at a time: 128 KB in a processor's cache, 32 MB a temporary on a GPU
 
@@ -65,48 +59,26 @@ def _words(c0, c1, c2, c3, k0, k1) -> list:
         return philox(words[:4], words[4:])
     if not (shape := np.broadcast(*words).shape):
         return _ten_rounds(*map(int, words))
-    if (compiled := kernel("philox")) is None:
-        return _ten_rounds_in_numpy(*words)
-    room = np.empty((6, *shape), np.int64)
-    room[0], room[1], room[2], room[3], room[4], room[5] = words
-    compiled("philox", room.size // 6, torch.from_numpy(room))
-    return room[:4]
+    return _ten_rounds(*(np.broadcast_to(np.asarray(word, np.int64), shape) for word in words[:4]), k0, k1)
 
 
 def _ten_rounds(c0, c1, c2, c3, k0, k1) -> list:
+    """The counter words have the shape of the result, so that all but the first operations on them are in place."""
     for r in range(10):
         # int64 products wrap modulo 2**64, so their bits are those of the unsigned product. The low words
         # c1 and c3 keep junk above bit 31: they only ever enter an xor, which is masked.
-        p0, p1 = c0 * MULTIPLIERS[0], c2 * MULTIPLIERS[1]
-        c0 = ((p1 >> 32) ^ c1 ^ (k0 + r * WEYL[0])) & _MASK
-        c2 = ((p0 >> 32) ^ c3 ^ (k1 + r * WEYL[1])) & _MASK
+        p0, p1 = c0 * _MULTIPLIERS[0], c2 * _MULTIPLIERS[1]
+        c0, c2 = _mixed(p1, c1, k0 + r * _WEYL[0]), _mixed(p0, c3, k1 + r * _WEYL[1])
         c1, c3 = p1, p0
     return [c0, c1 & _MASK, c2, c3 & _MASK]
 
 
-def _ten_rounds_in_numpy(c0, c1, c2, c3, k0, k1) -> np.ndarray:
-    """The same, both halves of a block side by side and in place: draws are small, and what costs are the calls. The
-    high and low words of a product are views on it, so that nothing is shifted or masked."""
-    shape = np.broadcast_shapes(*(np.shape(w) for w in (c0, c1, c2, c3, k0, k1)))
-    high, low = np.empty((2, 2, *shape), np.uint32)
-    high[0], high[1], low[0], low[1] = c0, c2, c1, c3
-    key = np.empty((2, *np.broadcast_shapes(np.shape(k0), np.shape(k1))), np.uint32)
-    key[0], key[1] = k0, k1
-    key = key.reshape(2, *[1] * (len(shape) - key.ndim + 1), *key.shape[1:])   # lined up with `high` for broadcasting
-    column = (2, *[1] * len(shape))
-    times = np.array(MULTIPLIERS, np.uint64).reshape(column)
-    products = np.empty((2, *high.shape), np.uint64)
-    crossed = products.view(np.uint32).reshape(2, *high.shape, 2)[:, ::-1]   # round r's are overwritten in round r + 2
-    places = [(products[i], crossed[i, ..., _HIGH], crossed[i, ..., 1 - _HIGH]) for i in range(2)]
-    for r, plus in enumerate(key + _SCHEDULE.reshape(10, *column)):
-        product, above, below = places[r % 2]
-        np.multiply(high, times, out=product)
-        np.bitwise_xor(above, low, out=high)
-        high ^= plus
-        low = below
-    words = np.empty((4, *shape), np.int64)
-    words[0], words[1], words[2], words[3] = high[0], low[0], high[1], low[1]
-    return words
+def _mixed(product, word, key):
+    high = product >> 32
+    high ^= word
+    high ^= key
+    high &= _MASK
+    return high
 
 
 def keys(seed: int, purpose: str, round: int, clients: Tensor | int, device=None) -> Tensor:
@@ -149,8 +121,6 @@ def uniforms(keys: Tensor, n: int, dtype: torch.dtype = torch.float32) -> Tensor
 
     Raises ValueError for another dtype (a coarser one would round up to 1).
     """
-    if (drawn := _compiled_draw("uniforms", keys, n, dtype)) is not None:
-        return drawn
     if dtype == torch.float32:
         return _draw(keys, n, 4, dtype, lambda words: [(w >> 8).to(dtype).mul_(2.0**-24) for w in words])
     if dtype == torch.float64:
@@ -162,10 +132,6 @@ def normals(keys: Tensor, n: int, dtype: torch.dtype = torch.float32) -> Tensor:
     """Normal numbers (mean 0, variance 1): keys [..] to [.., n]. Box-Muller in float64, then cast."""
     if keys.is_mps:   # which has no float64
         return normals(keys.cpu(), n, dtype).to(keys.device)
-    if (drawn := _compiled_draw("normals", keys, n, dtype)) is not None:
-        return drawn
-    if supports(keys, n, dtype):
-        return numpy_normals(keys, n, dtype)
     return _draw(keys, n, 2, dtype, _box_muller)
 
 
@@ -289,16 +255,6 @@ def _box_muller(words: list[Tensor]) -> list[Tensor]:
     radius = _unit(*words[:2], shift=0.5).log_().mul_(-2).sqrt_()  # the half step keeps 0 away from the log
     angle = _unit(*words[2:]).mul_(2 * math.pi)
     return [angle.cos().mul_(radius), angle.sin_().mul_(radius)]
-
-
-def _compiled_draw(function: str, keys: Tensor, n: int, dtype: torch.dtype) -> Tensor | None:
-    """The same float32 numbers from the C kernel, or None where it does not apply."""
-    if not (dtype == torch.float32 and keys.is_cpu and keys.dtype == torch.int64 and n > 0
-            and (compiled := kernel("draws"))):
-        return None
-    out = large_tensors.empty((*keys.shape, n), dtype, keys.device)
-    compiled(function, keys.numel(), keys.contiguous(), int(n), out)
-    return out
 
 
 def _draw(keys: Tensor, n: int, per_block: int, dtype: torch.dtype, transform) -> Tensor:

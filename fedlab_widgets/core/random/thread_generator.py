@@ -100,22 +100,6 @@ def through_global() -> Iterator[None]:
         shared.set_state(saved)
 
 
-def bernoulli_(tensor: torch.Tensor, p: float) -> torch.Tensor:
-    """`tensor.bernoulli_(p)` for a CPU tensor, without the detour through Python that finds the thread's generator."""
-    if (generator := getattr(_THREAD, "generator", None)) is None:
-        return tensor.bernoulli_(p)
-    with _C._ExcludeDispatchKeyGuard(_key_set()):
-        return tensor.bernoulli_(p, generator=generator)
-
-
-@cache
-def bernoulli_concatenates() -> bool:
-    """Whether one long draw equals several short ones. It does not in builds of torch that draw with MKL."""
-    first, second = torch.Generator().manual_seed(0), torch.Generator().manual_seed(0)
-    pieces = [torch.empty(size, device="cpu").bernoulli_(0.5, generator=first) for size in (3, 1000, 17)]
-    return torch.equal(torch.cat(pieces), torch.empty(1020, device="cpu").bernoulli_(0.5, generator=second))
-
-
 @cache
 def _key_set() -> Any:
     return _C.DispatchKeySet(_C._dispatch_key_parse(KEY))

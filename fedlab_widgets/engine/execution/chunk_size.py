@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 CACHE = 4 * 2**20   # bytes of stacked weights that stay in a core's cache
 GPU_SHARE = 32      # the weights' share of a GPU's free memory is 1 / 32: gradients and updates need more
 STEP_SHARE = 4      # a step's activations get 1 / 4: their gradients and cuDNN's workspace need room too
+PRODUCTS = 2**20    # per sample of a stack: its operators then outlast Python's calls, and more chunks use more cores
 MOST = 4096         # more clients would not make a GPU busier
 MOST_OF_TEXT = 5    # steps on tokens are long, so that ten clients keep two cores busy
 
@@ -25,12 +26,15 @@ def default_chunk(world: World) -> int:
     room = CACHE if world.device.type == "cpu" else free(world.device) // GPU_SHARE
     most = MOST_OF_TEXT if world.device.type == "cpu" and world.reads_tokens else MOST
     most = min(most, world.max_chunk or most)
+    chain = world.plain_passes.layers if world.plain_passes else world.chain
+    if chain is not None and chain.convolves and world.device.type == "cpu":
+        most = min(most, max(1, PRODUCTS // chain.products))
     return min(max(1, room // (world.layout.total * world.dtype.itemsize)), most)
 
 
 def max_chunk(world: World, e: Experiment, batch: int, activations: int) -> int:
     """The most clients to stack on a GPU, if a client's step on `batch` samples computes so many activations."""
-    if e.local.protected_unit and world.stack is None:   # per-sample gradients, each with a copy of the weights
+    if e.local.protected_unit and not world.is_mlp:   # per-sample gradients, each with a copy of the weights
         samples = samples_at_once(world, wide(batch, world.shards.largest))
         activations = samples * (activations // batch + 2 * world.layout.total)
     known = e.participation(world.clients)

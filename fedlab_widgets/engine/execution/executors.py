@@ -121,21 +121,13 @@ class Stacked(Executor):
 
     Models made of linear layers give bit-identical results for any chunk size of two or more. Other models, and
     `chunk=1`, may differ by rounding because PyTorch selects kernels by batch size. A run therefore records its chunk
-    size and resumes with it. A model that needs plain PyTorch is trained by `OneByOne` instead. On a GPU, models with
-    Dropout or BatchNorm are stacked too, also those that are too large to be stacked by default. Under DP-SGD, small
+    size and resumes with it. A model that needs plain PyTorch is trained by `OneByOne` instead. On a GPU, such models
+    are stacked too if they can be, also those that are too large to be stacked by default. Under DP-SGD, small
     models that need plain PyTorch are stacked on a CPU as well.
-
-    On Linux with AVX2 and a compiler (`cc`, or `CC`), C kernels cover these models, here and in `OneByOne`:
-
-    - Linear layers with biases, under SGD with batches up to 64. A client's weights stay in the cache for all steps.
-      DP-SGD allows batches up to 39, and any batch size up to about 130,000 weights.
-    - Convolutions of stride 1, with filters up to 7 × 7 and at least 100 input pixels, followed by ReLU and 2 × 2
-      max-pooling. DP-SGD also allows strides and overlapping pools, up to 65,536 weights per convolution.
-    - An unmodified `CharTransformer` up to width 128, with context and head width in multiples of 8.
 
     Args:
         chunk: Number of clients trained at once. By default, it is chosen to fit the CPU cache.
-        way: "fused" for explicit forward and backward passes (linear layers or a small `CharTransformer`), or "vmap"
+        way: "fused" for the explicit pass (a chain of linear layers, convolutions, pooling and dropout), or "vmap"
             for any model that `torch.vmap` can batch. By default, the first that supports the model.
         workers: Number of chunks trained at once, as in `OneByOne`. Defaults to one per core. Does not affect results.
 
@@ -161,18 +153,23 @@ class Stacked(Executor):
             raise BadInput(f"way = {self.way!r} is not allowed: use 'fused', 'vmap' or None")
 
     def settled(self, world):
-        if world.weighted_passes and world.weighted_passes.stacks and self.way != "vmap":
+        if world.plain_passes and world.plain_passes.stacks and self.way != "vmap":
             return Stacked(self.chunk or default_chunk(world), "fused", **_workers(self, world))
         if world.plain and not world.stacking:
             return OneByOne(self.workers).settled(world)
-        fuses = world.stack is not None or world.decoder is not None
+        fuses = world.chain is not None
         if self.way == "fused" and not fuses:
             raise BadInput(f"way = 'fused' does not support this model: {world.why}; omit it to use torch.vmap")
         chunk = self.chunk or default_chunk(world)
         return Stacked(chunk, self.way or ("fused" if fuses else "vmap"), **_workers(self, world))
 
     def path(self, plan):
-        return _without_stack(plan) if self.way == "vmap" else plan
+        world = plan.world
+        if self.way == "vmap":
+            return replace(plan, world=replace(world, chain=None))
+        # Whatever bypasses the explicit pass is faster in a loop than under vmap.
+        loops = world.chain is not None and world.chain.convolves and world.device.type == "cpu"
+        return replace(plan, world=replace(world, stacks=False)) if loops else plan
 
     def map(self, work, cohort):
         # What fits one cache is not cut to give every core some: small steps wait for the interpreter, not for a core.
@@ -216,7 +213,6 @@ class OneByOne(Executor):
         return OneByOne(plain=self.plain or world.unoptimised or bool(world.stacking), **_workers(self, world))
 
     def path(self, plan):
-        plan = _without_stack(plan)
         return replace(plan, world=replace(plan.world, stacks=False, stacking=""))
 
     map = Stacked.map
@@ -257,19 +253,17 @@ def fitting(world: World, chosen: Executor | None = None) -> tuple[Executor, str
     """The executor that suits a world, and why. Where stacking is optional, the reason follows the `chosen` one."""
     if world.stacking and (chosen.describe()["path"] == "vmap" if chosen else world.stacking == "by default"):
         return Stacked(), f"{world.why}: clients stacked with torch.vmap"
-    if world.plain and world.device.type != "cpu":
+    if world.plain and world.device.type != "cpu" and not world.plain_passes:
         why = "; ".join(dict.fromkeys([world.why, world.obstacle or ("as requested" if world.stacking else world.why)]))
         return OneByOne(None), f"{why}: plain PyTorch, one client at a time"
-    if world.weighted_passes and world.weighted_passes.stacks:
-        return Stacked(), f"{world.why}: fused forward and backward passes, clients stacked"
+    if world.plain_passes or world.chain:
+        why = world.why or ("convolutions" if world.chain.convolves else "linear layers")
+        if world.chain or world.plain_passes.stacks:
+            return Stacked(), f"{why}: fused forward and backward passes, clients stacked"
+        return OneByOne(None), f"{why}: explicit forward and backward passes, one client at a time"
     if world.plain:
-        how = ("explicit forward and backward passes" if world.traced or world.weighted_passes else
-               "plain PyTorch" if world.channels_last is None else "PyTorch with channels-last weights")
+        how = "plain PyTorch" if world.channels_last is None else "PyTorch with channels-last weights"
         return OneByOne(None), f"{world.why}: {how}, one client at a time"
-    if world.stack is not None:
-        return Stacked(), "linear layers: fused forward and backward passes, clients stacked"
-    if world.decoder is not None:
-        return Stacked(), "a small transformer: fused kernels if a C compiler is available, otherwise torch.vmap"
     if not world.stacks:
         return OneByOne(None), f"{world.why}, and torch.vmap cannot batch it: one client per thread"
     if world.device.type == "cpu" and any(isinstance(m, nn.modules.conv._ConvNd) for m in world.net.modules()):
@@ -312,7 +306,3 @@ def _workers(executor: Stacked | OneByOne, world: World) -> dict[str, Any]:
 def _described(executor: Stacked | OneByOne) -> dict[str, Any]:
     automatic = executor.crew is not None and not executor.crew.asked
     return {"workers": executor.workers, **({"automatic_workers": True} if automatic else {})}
-
-
-def _without_stack(plan: Plan) -> Plan:
-    return replace(plan, world=replace(plan.world, stack=None, decoder=None))

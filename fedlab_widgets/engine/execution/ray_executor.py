@@ -42,7 +42,7 @@ from ..workers.client_inputs import own_state, shared_state, with_own
 from ..workers.payload import pack, unpack
 from ..workers.shipment import StaysHere
 from . import ray_connection
-from .chunk_size import CACHE
+from .chunk_size import default_chunk
 from .determinism import determinism
 from .executors import Executor, OneByOne, PlaceLost, Stacked, fitting
 
@@ -120,7 +120,7 @@ class Ray(Executor):
 
     def _suits(self, world: World) -> int:
         """Clients of a task: few enough for the cache (or the GPU) and for every worker to get some, nobody alone."""
-        most = ON_GPU if self.num_gpus else min(CHUNK, max(1, CACHE // (world.layout.total * world.dtype.itemsize)))
+        most = ON_GPU if self.num_gpus else min(CHUNK, default_chunk(world))
         workers = sum(self._fits(n) for n in ray_connection.nodes())
         return min(most, max(2, -(-world.clients // workers)))
 

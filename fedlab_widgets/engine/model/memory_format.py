@@ -12,7 +12,7 @@ from torch.overrides import TorchFunctionMode
 
 from ...core import plain_path
 from ...core.data.model_io import call, map_tensors
-from ...core.fast.conv_net import needs_channels_first
+from ...core.fast.layers import needs_channels_first
 from ...core.random.rng import seeded
 from ...core.world import World
 

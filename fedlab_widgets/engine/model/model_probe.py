@@ -14,10 +14,11 @@ from torch import Tensor, nn
 from ...core import plain_path
 from ...core.data.model_io import call, is_ambiguous, tensors_in
 from ...core.errors import BadInput
-from ...core.fast.batched_mlp import Stack
-from ...core.fast.conv_net import ConvNet
-from ...core.fast.decoder import FusedDecoder
-from ...core.fast.tracing import LOG_SOFTMAX, Traced, as_stack, trace
+from ...core.fast.chain import Chain
+from ...core.fast.client_masks import masks_of_steps
+from ...core.fast.layers import LOG_SOFTMAX
+from ...core.fast.stacked_module import SeededDropout
+from ...core.fast.tracing import Traced, trace
 from ...core.fast.weighted import ClassWeights, Weighted, class_weights_of
 from ...core.layout import Layout, named_tensors
 from ...core.random.rng import seeded
@@ -95,20 +96,16 @@ def probed(world: World, custom: bool) -> World:
         if not why and (fast := _fast_paths(world, custom, learns, layers)):
             return fast
         world = replace(world, why=why or UNBATCHED, min_batch=min_batch)
+        if traceable and world.layout.total <= UNTRIED:
+            world = replace(world, weighted_passes=_weighted_passes(world)) if other_loss else _traced(world, layers)
         if world.device.type != "cpu":
             obstacles = {reason: reasons[reason] for reason in (SERVER_BUFFERS, LAZY, HOOKS, UNUSED)} | {
                 "the model draws from NumPy or Python's random": shared,
                 STATEFUL: custom and _has_changed(world.net, model, tensors=False),
                 LARGE: world.layout.total > UNTRIED}
             return replace(world, obstacle=next((reason for reason, holds in obstacles.items() if holds), ""))
-        if not learns or world.layout.total > UNTRIED:
+        if world.traced or not learns or world.layout.total > UNTRIED:
             return world
-        if layers is not None:
-            traced = replace(world, traced=Traced(world.net, type(world.task), layers, as_stack(layers, world.layout)))
-            if Trial(world, learns).agrees(traced):
-                return traced
-        if traceable and other_loss:
-            world = replace(world, weighted_passes=_weighted_passes(world))
         if hooks or shared or custom and _has_changed(world.net, model, tensors=False):
             return world
         return in_fastest_format(world)
@@ -264,13 +261,21 @@ def values_per_sample(world: World) -> int:
     return (count + sum(t.numel() for t in tensors_in(x))) // world.trial_size
 
 
-def _traced_layers(world: World) -> ConvNet | None:
+def _traced_layers(world: World) -> Chain | None:
     """The model's layers, if they can be traced and the loss is their cross-entropy."""
     likelihood = world.task.output_spec.log_probabilities and world.data.kind == "classification"
     if not (world.task.by_cross_entropy or likelihood) or world.shards.y.dtype != torch.int64:
         return None
     layers = trace(world.net, world.layout, world.shards.x[:1])
     return None if layers is None or likelihood and layers.layers[-1] != LOG_SOFTMAX else layers
+
+
+def _traced(world: World, layers: Chain | None) -> World:
+    """The world on the plain path with these layers, if they agree with it."""
+    if layers is None:
+        return world
+    traced = replace(world, traced=Traced(world.net, type(world.task), layers))
+    return traced if Trial(world, learns=True).agrees(traced) else world
 
 
 def _weighted_passes(world: World) -> Weighted | None:
@@ -281,13 +286,13 @@ def _weighted_passes(world: World) -> Weighted | None:
     layers = trace(world.net, world.layout, world.shards.x[:1], single_logit=bool(world.logit_shape))
     if layers is None or world.task.output_spec.log_probabilities and layers.layers[-1] != LOG_SOFTMAX:
         return None
-    passes = Weighted(Traced(world.net, type(world.task), layers, as_stack(layers, world.layout)), weights)
-    return passes if Trial(world, learns=True).agrees_weighted(passes.unweighted(world), weights) else None
+    passes = Weighted(Traced(world.net, type(world.task), layers), weights)
+    explicit = replace(world, weighted_passes=passes).by_plain_passes()
+    return passes if Trial(world, learns=True).agrees_weighted(explicit, weights) else None
 
 
-def _fast_paths(plain: World, custom: bool, learns: bool, layers: ConvNet | None) -> World | None:
+def _fast_paths(plain: World, custom: bool, learns: bool, layers: Chain | None) -> World | None:
     """The world with every optimisation that agrees with the plain path, or None if none is usable."""
-    net, layout, task = plain.net, plain.layout, plain.task
     trial = Trial(plain, learns)
     padded = replace(plain, plain=False)   # one client at a time, with padded batches and channels-last
     if not trial.agrees(padded):
@@ -300,16 +305,13 @@ def _fast_paths(plain: World, custom: bool, learns: bool, layers: ConvNet | None
         stacked = padded
     if plain.mixed:
         return replace(stacked, why="16-bit matrix products are left to PyTorch")
-    stack, why = Stack.of(net, layout, task)
-    if stack is None and layers is not None and (stack := as_stack(layers, layout)):
-        why = ""
-    if stack and not trial.agrees(replace(stacked, stack=stack)):
-        stack, why = None, "the fused layers do not reproduce the model"
-    conv_net = layers if layers is not None and layers.convolves else None
-    decoder = FusedDecoder.of(net, layout, task) if plain.device.type == "cpu" else None
-    return replace(stacked, stack=stack, why=why,
-                   conv_net=conv_net if conv_net and trial.agrees(replace(padded, conv_net=conv_net)) else None,
-                   decoder=decoder if decoder and trial.agrees(replace(stacked, decoder=decoder)) else None)
+    if not (layers or plain.task.by_cross_entropy):
+        return replace(stacked, why=f"task {plain.task._title} has a custom loss")
+    if layers is None:
+        return replace(stacked, why="the model is not a chain of standard layers")
+    if not trial.agrees(explicit := replace(stacked, chain=layers, why="")):
+        return replace(stacked, why="the explicit pass does not reproduce the model")
+    return explicit
 
 
 class Trial:
@@ -359,5 +361,13 @@ class Trial:
         return results
 
     def _gradient(self, world: World, share: Tensor) -> tuple[Tensor, Tensor]:
+        x, chain = self.x.clone(), world.layers
         with seeded(0, world.device, shared=False):   # every path gets the same dropout masks
-            return world.gradient(self.w, self.x.clone(), self.y, share)
+            if self.w.is_cpu or self.plain.why != RANDOM:
+                return world.gradient(self.w, x, self.y, share)
+            generator = torch.Generator().manual_seed(0)   # the masks of a GPU's fused dropout cannot be repeated
+            if chain is None:
+                with SeededDropout([generator]):
+                    return world.gradient(self.w, x, self.y, share)
+            masks = masks_of_steps(chain, [[x.shape[1], self.short]], x.shape[1], self.w, [generator] * 2)
+            return world.gradient(self.w, x, self.y, share, masks=next(masks))

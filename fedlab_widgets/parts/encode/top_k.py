@@ -3,7 +3,6 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
-from ...core.kernels import kernel
 from ...core.spec.part import part
 from ...core.spec.plain_version import plain_version
 from ...core.types import VALUES, PartState
@@ -84,11 +83,6 @@ def largest(rows: Tensor, k: int) -> Tensor:
     >>> largest(torch.tensor([[1.0, -3.0, 2.0, 0.5]]), 2).tolist()
     [[1, 2]]
     """
-    if rows.dtype == torch.float32 and rows.stride(1) == 1 and 0 < k <= rows.shape[1] and (
-            compiled := kernel("top_k", rows)):
-        places = torch.empty(len(rows), k, dtype=torch.int64)
-        compiled("largest", *rows.shape, rows.stride(0), k, rows, places)
-        return places
     size = rows.abs()
     if rows.device.type == "cpu":   # NumPy finds the k-th largest in a third of the time that torch's topk takes
         count, width = size.shape

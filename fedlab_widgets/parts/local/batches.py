@@ -8,9 +8,11 @@ import torch
 from torch import Tensor
 
 from ...core.data.client_data import Shards
+from ...core.data.device_copies import upload
 from ...core.random import seeds
 
 ROOM = 1 << 20  # places (steps x clients x rows) worked out at once: 8 MB a table of them
+ON_HOST = 1 << 16  # samples that the CPU shuffles for a GPU, which would take 270 launches for any number
 
 
 class Steps(NamedTuple):
@@ -42,22 +44,23 @@ def batches(shards: Shards, ids: Tensor, keys: Tensor, batch: int, total: Tensor
     width, steps = max(int(sizes.max()), 1), int(total.max())
     at_work = (total[None] > torch.arange(steps)[:, None]).sum(1).clamp(min=min(2, C)).tolist()
     window = max(1, ROOM // (C * batch))
-    base, keys, lane = shards.offsets[ids].to(device), keys.to(device), torch.arange(batch, device=device)
-    there = [n.to(device) for n in (sizes, per_epoch, total)]
     for begin in range(0, steps, window):
         end = min(begin + window, steps)
         first = begin // per_epoch
         epochs = int(((total.clamp(max=end) - 1).clamp(min=begin) // per_epoch - first).max()) + 1
-        rows, share = _window(begin, end, first.to(device), epochs, width, base, keys, lane, *there, dtype)
+        where = torch.device("cpu") if C * epochs * width <= ON_HOST else device
+        of_clients = (upload(n, where) for n in (first, shards.offsets[ids], keys, sizes, per_epoch, total))
+        rows, share = (upload(table, device) for table in _window(begin, end, epochs, width, batch, dtype, *of_clients))
         alive = (share[..., 0] > 0).to(dtype)   # a step's rows fill its places from the left
         for a in range(0, end - begin, most):
             yield Steps(rows[a:a + most], share[a:a + most], alive[a:a + most],
                         at_work[begin + a:min(begin + a + most, end)])
 
 
-def _window(begin, end, first, epochs, width, base, keys, lane, sizes, per_epoch, total, dtype):
+def _window(begin, end, epochs, width, batch, dtype, first, base, keys, sizes, per_epoch, total):
     """Row indices and shares [T, C, B] of steps begin .. end, with the orders of `epochs` epochs from `first` [C]."""
     device, C = keys.device, len(keys)
+    lane = torch.arange(batch, device=device)
     each = first[:, None] + torch.arange(epochs, device=device)
     order = seeds.permutations(seeds.fold(keys[:, None], each), width, sizes[:, None].expand(C, epochs))
     t, row = torch.arange(begin, end, device=device)[:, None], torch.arange(0, C * epochs, epochs, device=device)

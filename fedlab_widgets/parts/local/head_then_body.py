@@ -86,9 +86,9 @@ class HeadThenBody(HoldsOptimiser):
 
 def _train_only(free, optimiser, world, start, cohort, state, *others):
     """Train the coordinates where free [P] is 1. The other arguments are those of `Local.train`."""
-    fusable = world.stack and optimiser.sums_gradients and not (optimiser.clip or optimiser.weight_decay)
-    if fusable and (stack := world.stack.moving(free)) is not None:   # the fast path leaves whole layers out
-        return optimiser.train(replace(world, stack=stack), start, cohort, state, *others)
+    fusable = world.chain and optimiser.sums_gradients and not (optimiser.clip or optimiser.weight_decay)
+    if fusable and (chain := world.chain.training_only(world.layout, free)) is not None:
+        return optimiser.train(replace(world, chain=chain), start, cohort, state, *others)
     masks = {"0.free": free, FROZEN: free == 0} if optimiser.weight_decay else {"0.free": free}
     masked = optimiser.with_settings(correct=(Frozen(),))
     return masked.train(world, start, cohort, state | PartState(shared=masks), *others)

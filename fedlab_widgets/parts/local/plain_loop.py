@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
-from functools import partial
 from itertools import chain, islice, repeat, starmap
 from typing import TYPE_CHECKING, Any
 
@@ -26,7 +25,7 @@ from ...core.world import World, seed_of
 from .base import Local
 from .client_batches import ClientBatches
 from .step_loop import Batch, Training, clipped, descend
-from .weighted_loop import weighted_round
+from .traced_rounds import traced_round
 
 if TYPE_CHECKING:
     from .optimiser import Optimiser
@@ -37,19 +36,15 @@ Backward = Callable[[Batch, list[Tensor]], Tensor]   # sets the gradients of the
 
 def train_locally(local: Local, world: World, start: Tensor, cohort: Cohort, state: PartState, keys: Tensor,
                   tamper: Tamper | None, stop: Stop) -> TrainResult:
-    """`local.train`; on the plain path for one client at a time, with its own random stream and buffers."""
-    if not world.stacks:
+    """`local.train`; on the plain path with each client's own random stream and buffers."""
+    if not world.stacks or world.layers:
         reuse_freed_memory()
     if not world.plain:
         return local.chunk_trainer(world, start, cohort, state, keys, tamper, stop)
     passes = world.weighted_passes
-    if passes and passes.fits(world) and tamper is None and (weighted := weighted_round(local, world)):
-        def train(*arguments: Any) -> TrainResult:
-            return weighted(local, *arguments).train()
-
-        if passes.stacks:
-            return train(world, start, cohort, state, keys, tamper, stop)
-        return client_by_client(train, world, start, cohort, state, keys, tamper, stop)
+    # An attack may change the labels, by which class weights are looked up.
+    if (world.traced or passes and passes.fits(world) and tamper is None) and (training := traced_round(local, world)):
+        return training(local, world, start, cohort, state, keys, tamper, stop).train_traced()
     world = replace(world, shared_random=world.shared_random or runs_user_code(local))
     return client_by_client(local.chunk_trainer, world, start, cohort, state, keys, tamper, stop)
 
@@ -136,24 +131,10 @@ class ClientRound(Training):
         return self.start.new_full((1, len(samples)), 1 / len(samples))
 
     def _backward(self) -> Backward:
-        """The backward pass of the task's loss, through the traced layers if there are any."""
-        world = self.world
-        if not world.traced:
-            model = world.tuned(self.model)
-            return lambda b, _: plain_path.backward(world, model, b.x, b.y, None if b.share is None else b.share[0],
-                                                    b.beside)
-        layers, flat = world.traced.layers, torch.zeros_like(self.start[0])
-        gradients, values = world.layout.views(flat), {name: w.detach() for name, w in self.weights.items()}
-
-        def backward(batch: Batch, weights: list[Tensor]) -> Tensor:
-            share = self._uniform(batch.y) if batch.share is None else batch.share
-            flat.zero_()
-            for weight, gradient in zip(weights, gradients.values(), strict=True):
-                weight.grad = gradient
-            penalty = partial(world.penalty, batch.y[None], share, batch.beside) if batch.beside else None
-            return layers.add(values, gradients, batch.x, batch.y, share[0], 1.0, penalty)
-
-        return backward
+        """The backward pass of the task's loss."""
+        world, model = self.world, self.world.tuned(self.model)
+        return lambda b, _: plain_path.backward(world, model, b.x, b.y, None if b.share is None else b.share[0],
+                                                b.beside)
 
     def correct(self, g: Tensor, w: Tensor, batch: Batch) -> Tensor:
         x, y, share = batch[:3]

@@ -60,10 +60,10 @@ class NoisyBackward:
             weight.grad = grad
         return summed_loss / self.expected_batch
 
-    def _samples(self, indices: Tensor, x: Any, y: Any, there: Tensor) -> Samples:
+    def _samples(self, indices: Tensor, x: Any, y: Any, count: Tensor) -> Samples:
         """The samples of a pass, without its padding."""
         world = self.context.world
-        indices, x, y = indexed((indices, x, y), (0, slice(int(there.sum()))))
+        indices, x, y = indexed((indices, x, y), (0, slice(int(count))))
         if self.classes is None:
             weights = self.context.start.new_ones(len(indices))
         else:

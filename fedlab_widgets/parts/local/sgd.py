@@ -20,7 +20,6 @@ from .plain_loop import client_by_client
 from .sgd_loop import SGDRound
 from .stacked_loop import StackedRound
 from .step_loop import clipped
-from .weighted_loop import WeightedSGDRound
 
 
 @part
@@ -97,7 +96,7 @@ class SGD(Optimiser):
         return super().init(world) | PartState({"momentum": ClientTable(world.clients, zero)})
 
     def steps_per_poll(self, world):
-        return POLL if world.traced or world.weighted_passes else super().steps_per_poll(world)
+        return POLL if world.plain_passes else super().steps_per_poll(world)
 
     def _work(self, world: World, cohort: Cohort) -> Tensor:
         units = self.epochs or self.steps
@@ -139,8 +138,8 @@ class SGD(Optimiser):
     def _train_flat(self, *arguments: Any) -> TrainResult:
         return SGDRound(self, *arguments).train()
 
-    def _weighted_round(self) -> type[WeightedSGDRound]:
-        return WeightedSGDRound
+    def _flat_round(self) -> type[SGDRound]:
+        return SGDRound
 
     def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
         return StackedRound(self, world, start, cohort, mine, keys, tamper, stop).train()

@@ -13,11 +13,11 @@ from torch import Tensor
 from ...core.activity import track
 from ...core.data.device_copies import upload
 from ...core.fast.stacked_module import StackedModule
-from ...core.random import noise, seeds
+from ...core.random import seeds
 from ...core.types import Cohort, Interrupted, PartState, Stop, Tamper, TrainResult
-from ...core.world import World, seed_of
+from ...core.world import World
 from .client_batches import ClientBatches
-from .flat_loop import FlatRound
+from .flat_loop import FlatRound, mask_generators
 from .optimiser import Optimiser
 from .step_loop import Batch
 
@@ -29,11 +29,6 @@ class Stackable(Protocol):
     def train_stacked(self, world: World, start: Tensor, cohort: Cohort, state: PartState, keys: Tensor,
                       tamper: Tamper | None, stop: Stop, /) -> TrainResult:
         """Like `Local.train`, where `world.stacking` is set."""
-
-
-def mask_generators(keys: Tensor, device: torch.device) -> list[torch.Generator]:
-    """A generator for each key [C], seeded as the plain path seeds a client."""
-    return [noise.generator_for(device).manual_seed(seed_of(key)) for key in keys.cpu()]
 
 
 class StackedRound(FlatRound):

@@ -54,16 +54,6 @@ class Decoder(nn.Module):
     def everywhere(self, x: Tensor) -> Tensor:
         return self._through(x, False)
 
-    def kernel_sizes(self) -> dict[str, int] | None:
-        """Its sizes for `core.decoder`, which does the same by hand; None once somebody has changed its layers."""
-        heads, width = getattr(next(iter(self.blocks), None), "heads", 0), self.place.shape[1]
-        with torch.random.fork_rng(devices=[]):
-            built = Decoder(self.context, self.tokens, width, len(self.blocks), heads)
-        ours, usual = ([(type(m), m.extra_repr(), getattr(m, "heads", 0), m._forward_hooks, m._forward_pre_hooks)
-                        for m in net.modules()] for net in (self, built))
-        sizes = {"T": self.context, "W": width, "L": len(self.blocks), "HEADS": heads, "TOKENS": self.tokens}
-        return sizes if heads and ours == usual else None
-
     def _through(self, x: Tensor, last: bool) -> Tensor:
         # Rows that hold no tokens are refused before a run; a place outside the table would end a GPU.
         h = self.token(x.long().clamp(0, self.tokens - 1)) + self.place

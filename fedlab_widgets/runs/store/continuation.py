@@ -64,6 +64,8 @@ def _reasons(e: Experiment | None, start: Started, known: Sequence[Event]) -> It
         yield "its early stopping could leave out small groups, which gaps and the worst group now count"
     if e is not None and not Change.BOUNDED_MEAN_PRICES.applies_to(revision_of(start.settings)) and _limits_prices(e):
         yield "its parity prices have a bound above 1, and now limit each client's mean price"
+    if e is not None and e.local.rebuilds and not Change.BULK_DIRECTIONS.applies_to(revision_of(start.settings)):
+        yield "its coefficients belong to random directions that are now drawn differently"
     if e is None or not e.is_private:
         return
     from ...experiments.privacy_checks import budget_problems  # other runs need no accountant

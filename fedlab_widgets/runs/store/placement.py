@@ -95,7 +95,7 @@ def moved(before: Settings, now: Settings) -> list[str]:
 
 def _arithmetic(settings: Settings) -> Settings:
     names = ("device", "gpu", "path", "chunk", "products", "convolutions", "deterministic", "torch", "machine",
-             "processor", "kernels")
+             "processor")
     found: Settings = {name: settings[name] for name in names if name in settings}
     if settings.get("num_gpus"):
         found["device"] = "cuda of a cluster"

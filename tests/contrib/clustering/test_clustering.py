@@ -153,8 +153,8 @@ def test_the_contracts_hold_with_branches(part, monkeypatch):
 
 def test_a_branch_is_trained_on_the_path_written_out_by_hand(forked):
     world = toy.Case(fl.ServerSGD()).plan(**FORKED).world
-    assert world.stack is None and _inner(world).stack is not None
-    assert _inner(replace(world, stacks=False)).stack is None   # one by one, autograd is the reference
+    assert world.chain is None and _inner(world).chain is not None
+    assert _inner(replace(world, stacks=False)).chain is None   # one by one, autograd is the reference
 
 
 # --- refused, or explained, before the run --------------------------------------------------------------------------

@@ -7,7 +7,7 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.random import seeds
+from fedlab_widgets.core.random import bulk, seeds
 from fedlab_widgets.core.types import Block, PartState, RunState, UpdateLayout, never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.client_side import train_chunk
@@ -75,7 +75,7 @@ def test_slopes_and_their_replay_on_one_weight(line):
     world, state = plan.world, begin(plan)
     cohort, _ = plan.experiment.schedule.next(world, state)
     keys = world.keys("forward gradient", 1, cohort.ids)
-    z = torch.stack([seeds.normals(seeds.fold(keys, s), 1, torch.float64)[:, 0] for s in range(3)], 1)   # [2, 3]
+    z = torch.stack([bulk.normals(seeds.fold(keys, s), 1, torch.float64)[:, 0] for s in range(3)], 1)   # [2, 3]
     sent = train_chunk(plan, state, never, cohort)
     slopes = sent.payload.tensors["values"]
     assert torch.allclose(slopes, -torch.tensor([[1.0], [2.0]], dtype=torch.float64) * z)

@@ -8,7 +8,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.contrib.seeded_updates import seeded_projection
 from fedlab_widgets.contrib.seeded_updates.seeded_projection import variance
-from fedlab_widgets.core.random import seeds
+from fedlab_widgets.core.random import bulk, seeds
 from fedlab_widgets.core.types import Block, PartState, UpdateLayout
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
@@ -39,7 +39,7 @@ def test_two_directions_by_hand():
     """x = (1, 0), K = 2: gamma_k = v_k[0] / (2 x 0.155830), and gamma_1 v_1 + gamma_2 v_2 arrives. An entry with chance
     u of a smaller one is sqrt(2) erfinv((2 u - 1) erf(1/2)), for d = 2 between -0.7071 and 0.7071."""
     arrays, arrived = through(SeededProjection(count=2), torch.tensor([[1.0, 0.0]]), space(2))
-    u = torch.stack([seeds.uniforms(seeds.fold(seeds.fold(KEYS[0], 0), k), 2) for k in (0, 1)]).double()
+    u = torch.stack([bulk.uniforms(seeds.fold(seeds.fold(KEYS[0], 0), k), 2) for k in (0, 1)]).double()
     v = math.sqrt(2) * torch.erfinv((2 * u - 1) * 0.5204999)
     assert float(v.abs().max()) < 0.70711
     gamma = v[:, 0] / (2 * 0.155830)

@@ -183,10 +183,11 @@ def bytes_of(**changes):
 def test_bytes_are_those_of_the_formula_and_not_of_the_net():
     """Up 8 bytes for each different direction of 100 steps, down 4 K, and 8 more for the seed the first time; a net
     four times as wide takes as many, where FedAvg's takes 3.8 times as many (19 210 and 4 810 numbers)."""
+    # In float32, a slope may round to 0 in only one of the nets, and is then not sent.
+    exact = [bytes_of(precision="float64", **changes)[2] for changes in ({}, {"net.of.hidden": (256,)})]
+    assert [(e.bytes_up, e.bytes_down) for e in exact[0]] == [(e.bytes_up, e.bytes_down) for e in exact[1]]
     _, _, narrow = bytes_of()
-    _, _, wide = bytes_of(**{"net.of.hidden": (256,)})
     up, down = ([getattr(e, name) for e in narrow] for name in ("bytes_up", "bytes_down"))
-    assert up == [e.bytes_up for e in wide] and down == [e.bytes_down for e in wide]
     assert all(0.85 * 5 * 800 < n <= 5 * 800 for n in up)
     came = [set(e.cohort) for e in narrow]
     assert down == [5 * 4 * 1024 + 8 * 5, 5 * 4 * 1024 + 8 * len(came[1] - came[0])]

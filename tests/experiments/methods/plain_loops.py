@@ -16,7 +16,7 @@ from torch.nn import functional as F
 from torch.nn.utils import clip_grad_norm_, parameters_to_vector
 from torch.optim import lr_scheduler
 
-from fedlab_widgets.core.random import seeds
+from fedlab_widgets.core.random import bulk, seeds
 
 INPUTS, HIDDEN, CLASSES, ROUNDS = 4, 6, 4, 3
 BODY = (INPUTS + 1) * HIDDEN
@@ -188,7 +188,7 @@ class FedAvg:
     def noisy_gradient(self, i, w, loss, key):
         """Abadi et al., Algorithm 1."""
         s, n = self.setting, self.sizes[i]
-        total = s.noise * s.clip * seeds.normals(seeds.fold(key, 1), len(w), w.dtype)
+        total = s.noise * s.clip * bulk.normals(seeds.fold(key, 1), len(w), w.dtype)
         gaps = geom.ppf(seeds.uniforms(seeds.fold(key, 0), n, torch.float64), min(s.batch / n, 1 - 1e-15))
         for sample in self.samples[i][[int(at) - 1 for at in gaps.cumsum() if at <= n]]:
             g = gradient(partial(loss, batch=sample[None]), w)

@@ -173,7 +173,9 @@ def test_moon_side_by_side_and_one_by_one(net):
     """The contracts look at it on a net of one layer, where there is nothing to contrast."""
     plan = contrast_world(net, 2, local=fl.SGD(lr=0.1, batch=40, correct=(Contrastive(mu=5),)))
     reference, chunked, alone = (after(plan, 2, e)[0].model for e in (fl.Stacked(4), fl.Stacked(2), fl.OneByOne()))
-    assert torch.equal(reference, chunked) and torch.allclose(reference, alone, rtol=0, atol=2e-12)
+    rounding = 1e-15 if isinstance(net, fl.CNN) else 0   # that of convolutions depends on the chunk
+    assert torch.allclose(reference, chunked, rtol=0, atol=rounding)
+    assert torch.allclose(reference, alone, rtol=0, atol=2e-12)
 
 
 class TwoRoads(nn.Module):

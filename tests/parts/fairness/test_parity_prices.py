@@ -36,11 +36,11 @@ def test_dp_sgd_without_clipping_and_noise_changes_nothing(part):
 @pytest.mark.parametrize(
     "name",
     [
-        "kernel",
+        "explicit",
         "plain",
         "convolution",
         "untraced",
-        "no kernel",
+        "no bias",
         pytest.param("convolution, single logit", marks=pytest.mark.release),
         pytest.param("pos_weight", marks=pytest.mark.release),
     ],
@@ -112,7 +112,7 @@ def test_under_dp_sgd_the_batch_penalty_runs_as_prices_with_a_mark(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["kernel", "pos_weight", "convolution"])
+@pytest.mark.parametrize("name", ["explicit", "pos_weight", "convolution"])
 def test_with_class_weights_a_batch_gives_the_statistics_of_single_samples(name):
     together = noisy_sum(PATHS[name], fairness=fl.FairBatch(signal="loss"))
     alone = noisy_sum(PATHS[name] | {"executor": fl.OneByOne(plain=True)}, fairness=fl.FairBatch(signal="loss"))
@@ -120,7 +120,7 @@ def test_with_class_weights_a_batch_gives_the_statistics_of_single_samples(name)
 
 
 @pytest.mark.slow
-def test_the_kernel_prices_several_classes_and_groups():
+def test_the_explicit_pass_prices_several_classes_and_groups():
     task = fl.from_arrays(X, X[:, :3].argmax(1), X[:, 1:].argmax(1), validation=0)
     local = fl.PrivateSGD(steps=3, batch=8, clip=3, noise_multiplier=0.1, secret_noise=False)
     e = experiment(task=task, partition=fl.IID(clients=2), local=local, fairness=fl.ParityPrices())

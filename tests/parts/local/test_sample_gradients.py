@@ -1,7 +1,5 @@
 """DP-SGD's step for any model, loss or method, against a loop with a new copy of the model for each sample."""
 
-from unittest.mock import patch
-
 import pytest
 import torch
 from torch import nn
@@ -201,7 +199,7 @@ def test_a_loss_that_records_its_values_gets_ordinary_tensors():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "activation, loss",
-    [(nn.ReLU, nn.CrossEntropyLoss(torch.tensor([0.5, 2.0]))), (nn.GELU, None)],
+    [(nn.ReLU, nn.CrossEntropyLoss(torch.tensor([0.5, 2.0]))), (nn.Softsign, None)],
     ids=["traced and weighted", "vmap"],
 )
 def test_dropout_masks_do_not_depend_on_the_path(activation, loss, monkeypatch):
@@ -241,15 +239,12 @@ def test_sensitivity_and_noise(changes):
 
 
 @pytest.mark.parametrize("secret_noise", [False, True])
-def test_clipping_and_noise_of_linear_layers_without_the_kernels(secret_noise, monkeypatch):
-    monkeypatch.setenv("FEDLAB_COMPILE", "0")
+def test_clipping_and_noise_of_linear_layers(secret_noise):
     net = nn.Sequential(nn.Linear(8, 1000), nn.ReLU(), nn.Linear(1000, 2))
     noisy = experiment(net, **{"local.noise_multiplier": 3.0, "local.secret_noise": secret_noise})
     expected = looped(net)
-    with patch.object(private_loop, "linear_steps", wraps=private_loop.linear_steps) as linear_steps:
-        torch.testing.assert_close(step(experiment(net)), expected)
-        noise = len(Y) * (step(noisy) - expected)
-    assert linear_steps.call_count == 2
+    torch.testing.assert_close(step(experiment(net)), expected)
+    noise = len(Y) * (step(noisy) - expected)
     assert noise.std() == pytest.approx(3 * CLIP * 2**0.5, rel=0.04)  # of two clients
 
 

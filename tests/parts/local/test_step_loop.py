@@ -66,9 +66,14 @@ def with_dropout():
     return cnn(nn.Dropout(1e-300))   # it leaves the fast paths, and never drops anything
 
 
-PATHS = {"layers": (mlp, lambda world: world.stack), "vmap": (Gated, lambda world: world.stacks and not world.stack),
-         "convolutions": (cnn, lambda world: world.conv_net), "traced": (with_dropout, lambda world: world.traced),
-         "module": (Gated, lambda world: world.unoptimised), "gpu": (with_dropout, lambda world: world.plain)}
+def untraceable():
+    return cnn(nn.Dropout(1e-300), nn.Softsign())
+
+
+PATHS = {"layers": (mlp, lambda world: world.is_mlp), "vmap": (Gated, lambda world: world.stacks and not world.chain),
+         "convolutions": (cnn, lambda world: world.chain), "traced": (with_dropout, lambda world: world.traced),
+         "module": (Gated, lambda world: world.unoptimised), "gpu": (untraceable, lambda world: world.plain),
+         "traced on a gpu": (with_dropout, lambda world: world.traced)}
 ADAM = {"epochs": None, "batch": None, "eps": 1e-3, "weight_decay": 0.1}
 OPTIMISERS = {
     "sgd": (fl.SGD, {"batch": None}, lambda weights: torch.optim.SGD(weights, LR)),
@@ -167,9 +172,9 @@ def compare_with_a_plain_loop(path, name, changes):
     net = seeded(PATHS[path][0])
     e = experiment(net, optimiser(name, **settings), fairness=chosen(weights=fl.part(ByCell)(),
                                                                      penalty=fl.part(SmallLogits)()))
-    with Card() if path == "gpu" else nullcontext():
+    with Card() if "gpu" in path else nullcontext():
         found, world = trained(e, fl.OneByOne(plain=True) if path == "module" else None,
-                               "cuda" if path == "gpu" else "cpu")
+                               "cuda" if "gpu" in path else "cpu")
     assert PATHS[path][1](world)
     assert bool(world.stacking) == (path == "gpu" and not e.fairness)   # otherwise stacking steps aside
     torch.testing.assert_close(found, by_hand(net, name, changes), rtol=0, atol=1e-10)
@@ -179,6 +184,7 @@ def compare_with_a_plain_loop(path, name, changes):
     ("layers", "sgd", WEIGHTS), ("layers", "adamw", ALL), ("layers", "private", ALL),
     ("vmap", "adam", ALL), ("vmap", "private", WEIGHTS),
     ("convolutions", "momentum", ALL), ("convolutions", "private", PENALTY),
+    ("traced on a gpu", "momentum", WEIGHTS), ("traced on a gpu", "private", PENALTY),
     ("traced", "sgd", ALL), ("traced", "private", CLIPPED),
     ("module", "momentum", ALL), ("module", "adamw", CLIPPED), ("module", "private", ALL)])
 def test_it_equals_a_plain_loop(path, name, changes):

@@ -107,7 +107,7 @@ def catching(model, hidden):
 
 
 VECTORISED = {
-    "gelu": lambda: mlp(nn.GELU()),
+    "gelu": lambda: mlp(nn.GELU(), nn.Softsign()),
     "norms": lambda: mlp(nn.GroupNorm(2, 6), nn.PReLU(), nn.LayerNorm(6)),
     "in place": lambda: nn.Sequential(nn.ELU(inplace=True), mlp(nn.ELU(inplace=True))),
     "frozen": partly_frozen,

@@ -14,8 +14,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.accounting.accountant import Everyone, Ledger, PoissonSampling
 from fedlab_widgets.core.accounting.local_ledger import LocalLedger, local_multiplier_for
-from fedlab_widgets.core.fast.batched_mlp import errors
-from fedlab_widgets.core.random import seeds
+from fedlab_widgets.core.random import bulk, seeds
 from fedlab_widgets.core.types import PartState, never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.execution.executors import Stacked
@@ -23,7 +22,7 @@ from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.engine.server_side import combine
 from fedlab_widgets.parts.fairness.base import has_statistics
-from fedlab_widgets.parts.local.clipped_gradients import clipped_sum, gradient_norms
+from fedlab_widgets.parts.local.clipped_gradients import ClippedSums, Pass
 from fedlab_widgets.parts.privatise.adaptive_clip import _count_unclipped
 
 ORACLE = json.loads((Path(__file__).parents[2] / "oracles" / "privacy.json").read_text())
@@ -200,12 +199,10 @@ def test_clipping_by_lengths_alone_is_clipping_each_gradient(net):
     norms = g.norm(dim=-1)
     clip = float(norms.median())   # half the rows are cut
     due = (g * (clip / norms).clamp(max=1)[..., None] * there[..., None]).sum(1)
-    got, losses = clipped_sum(world, w, x, y, there, clip)
+    got = torch.zeros_like(w)
+    losses = ClippedSums(world, w, got, clip).add(Pass(x, y, there), torch.full((3,), 11))
     assert float((got - due).abs().max()) < 1e-10 and float(due.abs().max()) > 1e-3
     assert torch.allclose(losses, (world.task.loss(world.forward(w, x), y) * there).sum(1), atol=1e-10)
-    if world.stack is not None:
-        seen, found, _ = errors(list(world.stack.layers), w, x, y, torch.ones_like(there))
-        assert float((gradient_norms(world.stack.layers, seen, found) - norms).abs().max()) < 1e-10
 
 
 def test_a_step_on_paper(line):
@@ -219,7 +216,7 @@ def test_a_step_on_paper(line):
     assert moved(0)[1] == pytest.approx(0.075, abs=1e-15)
     plan, w = moved(3.0)
     step = seeds.fold(plan.world.keys("training", 1, torch.arange(2)), 0)
-    n = seeds.normals(seeds.fold(step, 1), 1, torch.float64)[:, 0]
+    n = bulk.normals(seeds.fold(step, 1), 1, torch.float64)[:, 0]
     assert w == pytest.approx(0.075 - 0.15 * (float(n[0]) / 2 + float(n[1])), abs=1e-14)
 
 

@@ -43,7 +43,7 @@ def normalised():
 
 
 PATHS = {
-    "kernel": {},
+    "explicit": {},
     "plain": {"executor": fl.OneByOne(plain=True)},
     "convolution": {"model": cnn},
     "untraced": {"model": normalised},
@@ -52,7 +52,7 @@ PATHS = {
     "equal weights": {"loss": nn.CrossEntropyLoss(torch.tensor([3.0, 3.0])), "factors": (1, 1)},
     "single logit": {"model": partial(mlp, 1), "loss": nn.BCEWithLogitsLoss(), "factors": (1, 1)},
     "convolution, single logit": {"model": partial(cnn, 1), "loss": nn.BCEWithLogitsLoss(), "factors": (1, 1)},
-    "no kernel": {"model": partial(mlp, 1, bias=False), "loss": POS_WEIGHT, "factors": (1, 9)},
+    "no bias": {"model": partial(mlp, 1, bias=False), "loss": POS_WEIGHT, "factors": (1, 9)},
     "pos_weight": {"model": partial(mlp, 1), "loss": POS_WEIGHT, "factors": (1, 9)},
 }
 
@@ -102,9 +102,9 @@ def factors_of(path):
 @pytest.mark.parametrize(
     "name",
     [
-        "kernel",
+        "explicit",
         "untraced",
-        *slow_except(["plain", "convolution", "closure", "lazy", "no kernel", "pos_weight"]),
+        *slow_except(["plain", "convolution", "closure", "lazy", "no bias", "pos_weight"]),
         pytest.param("equal weights", marks=pytest.mark.release),
         pytest.param("single logit", marks=pytest.mark.release),
         pytest.param("convolution, single logit", marks=pytest.mark.release),
@@ -128,7 +128,7 @@ def test_a_flipped_label_gets_the_weight_of_its_new_class():
     torch.testing.assert_close(found, factors_of({})[1 - Y] @ clipped(sample_gradients({}, 1 - Y)))
 
 
-@pytest.mark.parametrize("name", ["kernel", "plain"])
+@pytest.mark.parametrize("name", ["explicit", "plain"])
 def test_the_weights_of_a_mitigation_multiply_them_and_the_noise(name):
     cells = 2 * (torch.arange(len(Y)) % 2) + Y
     counts = cells.bincount().view(2, 2).double()

@@ -16,7 +16,7 @@ from fedlab_widgets.core.spec.guarantee import SEVERAL_CLIENTS
 from fedlab_widgets.engine.build_world import cpu_world
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.parts.fairness.sample_sums import sample_sums
-from fedlab_widgets.parts.local import private_loop
+from fedlab_widgets.parts.local import clipped_gradients, private_loop
 from fedlab_widgets.parts.local.poisson_batches import draw_batches
 from fedlab_widgets.runs.preparation import ready
 
@@ -59,7 +59,7 @@ def step(e, executor=None, device="cpu"):
 
 
 PATHS = {
-    "kernel": lambda: {"net": mlp()},
+    "explicit": lambda: {"net": mlp()},
     "momentum": lambda: {"net": mlp(), "local.momentum": 0.5},
     "vmap": lambda: {"net": mlp(nn.LayerNorm(6))},
     "plain": lambda: {"net": Branching(4, 2)},
@@ -72,8 +72,9 @@ PATHS = {
 @pytest.mark.parametrize("path", PATHS)
 def test_a_step_clips_each_persons_mean_gradient_and_adds_the_noise(path, weights, monkeypatch):
     mask = torch.tensor([2.0, 0, 2, 2, 0, 0])
-    monkeypatch.setattr(private_loop, "normals", lambda keys, n, like: like.new_ones(*keys.shape, n))
-    monkeypatch.setattr(sample_masks, "drawn", lambda clients, call, shape, *_: (mask > 0).expand(1, *shape))
+    monkeypatch.setattr(private_loop, "step_normals", lambda keys, n, like: like.new_ones(*keys.shape, n))
+    for module in (sample_masks, clipped_gradients):
+        monkeypatch.setattr(module, "drawn", lambda clients, call, shape, *_: (mask > 0).expand(1, *shape))
     torch.manual_seed(0)
     loss = None if weights is None else nn.CrossEntropyLoss(weights)
     model, found = step(experiment(loss=loss, **PATHS[path](), **{"local.noise_multiplier": 0.5}))
@@ -140,7 +141,7 @@ def test_whole_persons_are_sampled_independently(secret):
 def test_epsilon_follows_from_the_steps_and_the_noise_that_were_drawn(monkeypatch, tmp_path):
     steps = []
     monkeypatch.setattr(
-        private_loop, "normals", lambda k, n, like: steps.append(len(k)) or like.new_ones(len(k), n) * 1e6
+        private_loop, "step_normals", lambda k, n, like: steps.append(len(k)) or like.new_ones(len(k), n) * 1e6
     )
     local = fl.SGD(epochs=2, batch=5, lr=1e-6).private(3, unit="person", secret_noise=False)
     e = experiment(rounds=3, net=fl.Logistic(), local=local)

@@ -158,31 +158,18 @@ def local(plan, seen):
 
 @contextmanager
 def dp_sgd(plan, seen):
-    """Whole steps in C have no sum to record. `test_private_kernel.py` shows that they equal these, and their bound."""
-    clipped_sum = private_loop.clipped_sum
+    """The sums of both the explicit pass and autograd. The step then gets only its noise."""
+    add_clipped = private_loop.PrivateRound._add_clipped
 
-    def summed(world, w, x, y, there, clip, *others):
-        total, losses = clipped_sum(world, w, x, y, there, clip, *others)
-        seen.append(total.double() / (2 * clip))   # a replacement is a removal and an addition
-        return torch.zeros_like(total), losses
-
-    def weighted(self, w, *batch, fair_sum=private_loop.PrivateRound._fair_sum):
-        return recorded(self, *fair_sum(self, w, *batch))
-
-    def general(self, *step, general_sums=private_loop.PrivateRound._general_sums):
-        return [recorded(self, *sums) for sums in general_sums(self, *step)]
-
-    def recorded(self, total, losses):
+    def recorded(self, w, g, *step):
+        total = self.__dict__.setdefault("recorded_sum", torch.empty_like(self.w))[:len(w)].zero_()
+        losses = add_clipped(self, w, total, *step)
         multipliers = self.optimiser.account_in(self.world).multipliers
         accounted = self.noise / torch.tensor([[multipliers[size]] for size in self.cohort.sizes.tolist()])
-        seen.append(total.double() / (2 * accounted[:len(total)]))
-        return torch.zeros_like(total), losses
+        seen.append(total.double() / (2 * accounted[:len(total)]))   # a replacement is a removal and an addition
+        return losses
 
-    with (patch.object(private_loop, "clipped_sum", summed),
-          patch.object(private_loop.PrivateRound, "_fair_sum", weighted),
-          patch.object(private_loop.PrivateRound, "_general_sums", general),
-          patch.object(private_loop.PrivateRound, "_kernel", return_value=None),
-          patch.object(private_loop, "takes_linear_steps", return_value=False)):
+    with patch.object(private_loop.PrivateRound, "_add_clipped", recorded):
         yield
 
 

@@ -27,8 +27,8 @@ SECRET = {"local.secret_noise": True, "local.noise_multiplier": 4}
         ("vmap", "person", PERSONS),
         ("closure", "sample", len(Y)),
         ("momentum", "sample", len(Y)),
-        ("kernel", "sample", len(Y)),
-        ("kernel", "person", PERSONS),
+        ("explicit", "sample", len(Y)),
+        ("explicit", "person", PERSONS),
         ("dropout", "person", PERSONS),
     ],
 )

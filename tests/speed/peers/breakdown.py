@@ -7,7 +7,6 @@ import sys
 import tempfile
 import time
 import warnings
-from unittest.mock import patch
 
 import torch
 from with_fedlab import experiment
@@ -15,7 +14,6 @@ from workloads import WORKLOADS, make_data
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded, Started
-from fedlab_widgets.core.kernels import Kernel
 
 
 def phases(name, data):
@@ -29,10 +27,9 @@ def phases(name, data):
 
 
 def operators(name, data):
-    events = fl.stream(experiment(name, WORKLOADS[name]._replace(rounds=1), data), fl.OneByOne(1), "cpu")
+    events = fl.stream(experiment(name, WORKLOADS[name]._replace(rounds=1), data), fl.Stacked(workers=1), "cpu")
     next(event for event in events if isinstance(event, Started))
-    labelled = torch.profiler.record_function("C kernels")(Kernel.__call__)
-    with patch.object(Kernel, "__call__", labelled), torch.profiler.profile() as profile:
+    with torch.profiler.profile() as profile:
         seconds = next(event for event in events if isinstance(event, RoundEnded)).seconds
     events.close()
     shares = {entry.key: entry.self_cpu_time_total / 1e6 / seconds for entry in profile.key_averages()}

@@ -1,6 +1,6 @@
 """Only a run's forward and backward passes, shared evenly among the cores: no optimiser, averaging, set-up or files.
 
-It has our memory format and allocator setting, so the rest of our time is what is left to gain without new kernels.
+It has our memory format and allocator setting, so the rest of our time is what is left to gain within PyTorch.
 """
 
 import os

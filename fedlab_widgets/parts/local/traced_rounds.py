@@ -1,0 +1,23 @@
+"""Which local training can stack the clients of a traced model that is otherwise on the plain path."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from ...core.user_code.user_objects import runs_user_code
+from ...core.world import World
+from ..correct.base import is_affine
+from .base import Local
+from .flat_loop import FlatRound
+
+TRAINING = {"train", "chunk_trainer", "_train_flat", "_train_plain"}
+
+
+def traced_round(local: Local, world: World) -> Callable[..., FlatRound] | None:
+    """The round that equals `local.train`, if the class that defines its training names one in `_flat_round`."""
+    owner: Any = next(base for base in type(local).__mro__ if vars(base).keys() & TRAINING)
+    if "_flat_round" not in vars(owner) or runs_user_code(local) or not all(map(is_affine, local.corrections)):
+        return None
+    training = owner._flat_round(local)
+    return training if world.traced or training.applies_class_weights(world) else None
