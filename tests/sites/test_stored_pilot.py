@@ -35,7 +35,9 @@ def test_a_run_resumes_after_a_new_approval_with_its_split_and_its_client_state(
     assert len(run.rows) == 2
     run = run.resume(executor=sites.executor(approval=600), progress=False)
     task = fl.Sites.simulated({"hungarian": "hungarian"}, sites.study.table)
-    torch.testing.assert_close(run.tensor("model"), fl.run(run.experiment.changed(task=task)).tensor("model"))
+    models = run.model(), fl.run(run.experiment.changed(task=task)).model()
+    # The two classes get opposite updates, so rounding decides which one top-k keeps. Their difference is the same.
+    torch.testing.assert_close(*([weight.diff(dim=0) for weight in model.parameters()] for model in models))
     assert [*sites.screens] == ["hungarian"]
     assert [*Path("hungarian").glob("exports/*/model.pt2")]
 

@@ -52,9 +52,9 @@ def my_mean(answer: type[Aggregate]) -> str | None:
         return ("clients with 10 and 40 samples send [2, 0] and [7, 10]; it returns "
                 f"{in_short(found)}, but the weighted mean is [6, 8]. Sum over the clients, and divide by the total "
                 "weight")
-    updates, sizes = torch.arange(40.0).view(20, 2), [*range(1, 21)]   # more than one batch, and not square
+    updates, sizes = torch.arange(40.0).view(20, 2), [*range(1, 21)]   # not square
     if not close(found := aggregated(answer(), updates, sizes), right := np.average(updates.numpy(), 0, sizes)):
-        return f"for 20 clients it returns {in_short(found)}, not {in_short(right)}; use all of torch.cat(total)"
+        return f"for 20 clients it returns {in_short(found)}, not {in_short(right)}; sum over all the clients"
     return None
 
 

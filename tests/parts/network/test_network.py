@@ -178,7 +178,7 @@ def test_clients_that_send_to_each_other_need_no_server(line, lines):
 def test_without_a_network_nothing_is_said_of_seconds(line, tmp_path):
     assert [(e.time, e.simulated) for e in rounds(line(ROWS), 2)] == [(1, None), (2, None)]
     old = fl.Experiment.from_json('{"schema": 1, "rounds": 2}')
-    assert old.network == fl.Instant() and old == fl.Experiment(rounds=2)
+    assert old.network == fl.Instant() and old == fl.Experiment(rounds=2, evaluate=fl.Evaluation(every=1))
 
 
 def test_a_run_has_seconds_of_its_network(tmp_path):
