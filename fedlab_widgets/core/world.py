@@ -83,7 +83,7 @@ class World:
     stacking: Literal["", "by default", "on request"] = ""
     obstacle: str = ""
     private_by: str = ""                  # the name of the run's privacy mechanism, if it has one
-    max_chunk: int | None = None          # on a GPU: the clients of a round, or as many as have room for their steps
+    max_chunk: int | None = None          # the clients of a round or of a core, or as many as have room for their steps
     # If the data change over rounds: their current phase, and all of them before any change.
     phase: int | None = None
     original: tuple[Data, Shards] | None = None

@@ -126,7 +126,7 @@ class Stacked(Executor):
     models that need plain PyTorch are stacked on a CPU as well.
 
     Args:
-        chunk: Number of clients trained at once. By default, it is chosen to fit the CPU cache.
+        chunk: Number of clients trained at once. By default, it suits the CPU's cache and cores.
         way: "fused" for the explicit pass (a chain of linear layers, convolutions, pooling and dropout), or "vmap"
             for any model that `torch.vmap` can batch. By default, the first that supports the model.
         workers: Number of chunks trained at once, as in `OneByOne`. Defaults to one per core. Does not affect results.

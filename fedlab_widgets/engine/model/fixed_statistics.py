@@ -14,7 +14,7 @@ from ...core.spec.part import parts_in
 from ...core.user_code.module_copy import copy_module
 from ...core.world import World
 from ...parts.net.base import Net
-from .fast_path_checks import for_gpu
+from .fast_path_checks import for_stacking
 from .model_probe import smallest_batch
 
 if TYPE_CHECKING:
@@ -60,7 +60,7 @@ def with_fixed_statistics(e: Experiment, world: World) -> World:
         min_batch = smallest_batch(world, copy_module(net, share_frozen=True))
     world = replace(world, min_batch=min_batch)
     if world.stacking:  # it was verified in train mode
-        return for_gpu(replace(world, stacking="", obstacle=""), e)
+        return for_stacking(replace(world, stacking="", obstacle=""), e)
     return world
 
 
