@@ -14,7 +14,7 @@ from ..manual.bibliography import linked
 from .catalogue import SPECIALISED, setting, table
 from .measurements import Store, load
 from .scores import METRICS, rows, seeds
-from .verdicts import against, figures, result
+from .verdicts import against, figures
 
 INDEX = "../gallery/README.md"  # relative to the manual
 FIRST_OF_OTHER_FIELDS = "Clients with different data"
@@ -31,36 +31,25 @@ def paper_index() -> Iterator[str]:
 
 
 def row(paper: Paper, store: Store) -> dict[str, str]:
-    claim, verdict = paper.claim, paper.verdict
-    places, results = [], []
+    claim, result, places = paper.claim, paper.result, []
     if paper.notebook:
         places.append(f"[Notebook]({paper.notebook})" + "†" * paper.is_core_only)
-        results.append(paper.result)
     if paper.recipe:
-        demonstration = demonstration_of(BOOK[paper.recipe])
-        claim = claim or demonstration.claim
-        verdict = verdict or result(demonstration, store).of_claim
         page = "recipes.md" if paper.recipe in SPECIALISED else "../docs/methods.md"
         places.append(f"Lab: [`{paper.recipe}`]({page}#{paper.recipe})")
-        # A claim that only partly holds needs to show what the method does beat.
-        text = measured(demonstration, store, with_trivial=verdict == "Partly holds" and not paper.notebook)
-        results.append(f"In the lab's own setting: {text}" if paper.notebook else f"{text} {paper.result}".strip())
+    if not paper.notebook:
+        demonstration = demonstration_of(BOOK[paper.recipe])
+        claim, result = demonstration.claim, f"{measured(demonstration, store)} {result}".strip()
     source = paper.source and f"<br>{linked(paper.source, '../docs/reference/bibliography.md')}"
-    return {
-        "Paper": f"**{paper.name}**{source}",
-        "Claim": claim,
-        "Run it": "<br>".join(places),
-        "Verdict": verdict,
-        "Result": "<br>".join(results),
-    }
+    return {"Paper": f"**{paper.name}**{source}", "Claim": claim, "Run it": "<br>".join(places), "Result": result}
 
 
-def measured(demonstration: Demonstration, store: Store, with_trivial: bool) -> str:
+def measured(demonstration: Demonstration, store: Store) -> str:
     (own, rival, *_), metric = rows(demonstration, store), demonstration.metric_names[0]
     count = len(seeds(demonstration, store))
     sentences = [
         f"{setting(demonstration)}, {count} seed{'s' * (count > 1)}",
-        f"{METRICS[metric].label}: {own.text(metric)}; {'; '.join(against(demonstration, store, with_trivial))}",
-        *(f"{label}: {first} against {second}" for label, first, second in figures(demonstration, own, rival)[1:]),
+        f"{METRICS[metric].label}: {own.text(metric)}; {'; '.join(against(demonstration, store))}",
+        *(f"{label}: {first} against {second}" for label, first, second in figures(demonstration, own, rival)[1:2]),
     ]
     return ". ".join(sentences) + "."

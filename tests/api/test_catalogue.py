@@ -7,8 +7,6 @@ from fedlab_widgets.core.events import Evaluated
 from fedlab_widgets.experiments.demonstrations import results
 from fedlab_widgets.experiments.demonstrations.record import demonstrate, fingerprint
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
-from fedlab_widgets.runs.comparison.rule import Effect
-from fedlab_widgets.runs.report.run_metrics import describe
 from fedlab_widgets.studies.leaderboards.baselines import stored_results
 from tests.entries import demonstrations
 from tests.small_recipes import small_recipe
@@ -18,7 +16,7 @@ from .catalogue import PROBLEMS, ranked, training
 from .catalogue_figures import stale_figures
 from .measurements import SEEDS, load, measure, save
 from .scores import effect, rows
-from .verdicts import claim_verdict, results_text
+from .verdicts import results_text
 
 FIX = "run python -m tests.regenerate recipes"
 
@@ -99,17 +97,6 @@ def test_a_verdict_allows_for_the_seeds_and_the_size_of_the_test_set():
     assert verdict(0.001, 0.0, 0.001) == "equal"
     assert verdict(0.01, 0.011, 0.012, samples=200) == verdict(0.02, 0.05, 0.08) == "undecided"
     assert verdict(0.3) == verdict(-0.05, 0.0, 0.05) == "undecided"
-
-
-@pytest.mark.parametrize(("gain", "margin", "of_gain", "of_saving"), [
-    (0.03, 0.01, "Holds", "Holds"), (0.005, 0.01, "Does not show", "Holds"),
-    (-0.01, 0.005, "Does not show", "Holds"), (-0.05, 0.01, "Does not show", "Partly holds"),
-    (-0.03, 0.04, "Does not show", "Inconclusive"), (0.03, 0.04, "Inconclusive", "Holds"),
-    (0.005, 0.03, "Inconclusive", "Inconclusive"), (0.3, float("nan"), "Inconclusive", "Inconclusive")])
-def test_a_claim_holds_only_if_the_interval_supports_it(gain, margin, of_gain, of_saving):
-    found = Effect(describe("accuracy"), 0.5, 0.5 + gain, margin)
-    claims = (demonstrate("fedprox", "A claim.", {}, is_saving=is_saving)[0] for is_saving in (False, True))
-    assert [claim_verdict(claim, found) for claim in claims] == [of_gain, of_saving]
 
 
 def test_every_group_is_listed_under_a_problem():

@@ -7,7 +7,6 @@ import math
 
 from fedlab_widgets.experiments.demonstrations import results
 from fedlab_widgets.experiments.demonstrations.book import demonstration_of
-from fedlab_widgets.experiments.demonstrations.papers import paper_of
 from fedlab_widgets.experiments.demonstrations.record import Demonstration, fingerprint
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.runs.comparison.rule import Effect
@@ -46,32 +45,14 @@ def verdict(demonstration: Demonstration, found: Effect) -> str:
     return {"better": "beats", "worse": "trails", "equal": "equals"}[found.verdict]
 
 
-def claim_verdict(demonstration: Demonstration, found: Effect) -> str:
-    """Whether the claim holds, given the effect against the strongest rival."""
-    large = CLOSE * found.tolerance
-    if found.verdict == "better":
-        return "Holds"
-    if not demonstration.is_saving:
-        return "Does not show" if found.gain + found.margin <= large else "Inconclusive"
-    if found.gain - found.margin >= -large:
-        return "Holds"
-    return "Partly holds" if found.verdict == "worse" else "Inconclusive"
-
-
-def decides_a_paper(demonstration: Demonstration) -> bool:
-    """Whether it tests a paper that has no notebook."""
-    paper = paper_of(demonstration.name)
-    return paper is not None and not paper.notebook
-
-
-def against(demonstration: Demonstration, store: Store, with_trivial: bool = False) -> list[str]:
-    """The verdict against each rival, with its figure. A trivial predictor that is beaten is usually left out."""
+def against(demonstration: Demonstration, store: Store) -> list[str]:
+    """The verdict against each rival, with its figure. A trivial predictor that is beaten is left out."""
     (own, *others), metric = rows(demonstration, store), demonstration.metric_names[0]
     effects = [(other, effect(demonstration, store, own, other)) for other in others if metric in other.values]
     return [
         f"{WORDS[verdict(demonstration, found)]} *{other.label}* ({other.text(metric)})"
         for other, found in effects
-        if with_trivial or other.experiment or found.verdict != "better"
+        if other.experiment or found.verdict != "better"
     ]
 
 
@@ -89,7 +70,6 @@ def result(demonstration: Demonstration, store: Store) -> results.Result:
     return results.Result(
         len(seeds(demonstration, store)),
         verdict(demonstration, found),
-        claim_verdict(demonstration, found) if decides_a_paper(demonstration) else "",
         figures(demonstration, own, rival),
         round(seconds),
     )

@@ -50,9 +50,8 @@ def labels():
     parts = [part_label(cls) for shelf in fedlab_widgets.catalogue().values() for cls in shelf.values()]
     results = json.loads((ROOT / "experiments/demonstrations/results.json").read_text(encoding="utf-8"))
     metrics = [label for result in results.values() for label, *_ in result["figures"]]
-    verdicts = [result["of_claim"] for result in results.values()]
     others = [label for name in ("methods", "parts", "fields") for label in found(table(name))]
-    return parts + metrics + verdicts + others
+    return parts + metrics + others
 
 
 def values(sentence):

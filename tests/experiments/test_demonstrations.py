@@ -45,7 +45,7 @@ def test_all_68_papers_have_a_recipe_or_a_notebook():
     for paper in papers().values():
         assert paper.source in ("", *works()) and paper.recipe in ("", *BOOK), paper.name
         assert (GALLERY / paper.notebook).is_file() if paper.notebook else paper.recipe, paper.name
-        assert bool(paper.claim) == bool(paper.verdict) == bool(paper.notebook) <= bool(paper.result), paper.name
+        assert bool(paper.claim) == bool(paper.notebook) <= bool(paper.result), paper.name
 
 
 @pytest.mark.slow

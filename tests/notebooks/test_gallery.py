@@ -12,8 +12,6 @@ from fedlab_widgets.course.folder import notebooks
 from fedlab_widgets.experiments.demonstrations.papers import papers
 
 GALLERY = Path(__file__).parents[2] / "notebooks" / "gallery"
-INDEX = (GALLERY / "README.md").read_text(encoding="utf-8")
-VERDICTS = ["Holds", "Partly holds", "Does not show", "Inconclusive"]
 every_notebook = pytest.mark.parametrize("path", notebooks(GALLERY), ids=lambda path: path.stem)
 
 
@@ -62,8 +60,3 @@ def test_saved_outputs_have_a_plot_and_no_warnings_or_paths(path):
 def test_the_index_lists_every_notebook():
     listed = {paper.notebook for paper in papers().values() if paper.notebook}
     assert listed == {path.relative_to(GALLERY).as_posix() for path in notebooks(GALLERY)}
-
-
-def test_the_index_defines_every_verdict():
-    assert {paper.verdict for paper in papers().values() if paper.notebook} <= {*VERDICTS}
-    assert all(f"\n| {verdict} | " in INDEX for verdict in VERDICTS)

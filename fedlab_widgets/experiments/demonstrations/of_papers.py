@@ -209,7 +209,6 @@ COMMUNICATION = [
         {"FedAvg": sgd(lr=0.3, steps=10)} | UNTRAINED,
         WITH_BYTES,
         own=rate(0.001),
-        is_saving=True,
         grids=BY_RATE,
     ),
     *paper(
@@ -218,7 +217,6 @@ COMMUNICATION = [
         {"FedAvg": sgd(lr=0.3, steps=10)} | UNTRAINED,
         WITH_BYTES,
         own=rate(0.1),
-        is_saving=True,
         grids=BY_RATE,
     ),
     *paper(
@@ -227,7 +225,6 @@ COMMUNICATION = [
         {"FedSGD": sgd(lr=1.0, steps=1)} | UNTRAINED,
         WITH_BYTES,
         own=rate(0.03),
-        is_saving=True,
         grids=BY_RATE,
     ),
     *paper(
@@ -235,7 +232,6 @@ COMMUNICATION = [
         "Synchronising one fragment at a time, in 4 bits, matches DiLoCo with far less communication.",
         as_rival("diloco") | as_rival("data-parallel"),
         "perplexity upload",
-        is_saving=True,
     ),
 ]
 
@@ -259,7 +255,6 @@ SYSTEMS = [
         },
         WITH_BYTES,
         own=rate(0.3),
-        is_saving=True,
         grids=BY_RATE,
     ),
     *paper(
@@ -273,7 +268,6 @@ SYSTEMS = [
         "Splitting only a few flows balances the links as well as spraying every packet does.",
         {"Packet spraying": {"network.routing": "spray"}, "Hashing": {"network.routing": "hash"}},
         "simulated accuracy",
-        is_saving=True,
     ),
 ]
 
@@ -298,14 +292,12 @@ PRIVACY = [
         "A genetic search finds synthetic data that match the marginals of a table, despite the noise.",
         NO_PRIVACY,
         "count_error epsilon",
-        is_saving=True,
     ),
     *paper(
         "dp-opt",
         "A prompt that is written under differential privacy is as useful as one written without.",
         NO_PRIVACY,
         "accuracy epsilon",
-        is_saving=True,
         seeds=1,
     ),
     *paper(
@@ -313,7 +305,6 @@ PRIVACY = [
         "Training on the noisy mean label of each bag protects the labels at little cost.",
         {"No privacy": sgd(lr=1.0, batch=128)},
         "accuracy epsilon",
-        is_saving=True,
     ),
 ]
 
@@ -367,14 +358,12 @@ ADAPTERS = [
         "Tuning a few added weights matches full fine-tuning, with far less communication.",
         FULLY_TUNED | PRETRAINED,
         "perplexity upload",
-        is_saving=True,
     ),
     *paper(
         "mos",
         "Layers that share one pool of shards match LoRA with fewer weights.",
         as_rival("lora") | PRETRAINED,
         "perplexity upload",
-        is_saving=True,
     ),
     *paper(
         "crash",
@@ -412,7 +401,6 @@ ADAPTERS = [
         },
         "mean_client",
         own=rate(0.01),
-        is_saving=True,
         grids=BY_RATE,
     ),
 ]
@@ -435,7 +423,6 @@ OTHER_MODELS = [
         "Peers can learn to rank from each other's clicks, without a server or a trained model.",
         as_rival("federated-mf"),
         "ndcg upload",
-        is_saving=True,
     ),
 ]
 

@@ -18,7 +18,6 @@ class Paper:
     recipe: str = ""
     notebook: str = ""
     claim: str = ""
-    verdict: str = ""
     result: str = ""
     is_core_only: bool = False
 

@@ -33,7 +33,6 @@ class Demonstration:
         own: The changes to the demonstrated run alone, such as its tuned learning rate.
         label: A few words on the setting, if it is not the recipe's own.
         is_claim: False if the sentence only describes a setting that was chosen to show an effect.
-        is_saving: Whether the claim is a lower cost at a similar result, and not a better result.
         grids: The values by path among which each run has its best, on the validation samples of seed 0.
         seeds: How many seeds are measured. With 0, that follows from the cost of the runs.
     """
@@ -47,7 +46,6 @@ class Demonstration:
     own: Changes = field(default_factory=dict)
     label: str = ""
     is_claim: bool = True
-    is_saving: bool = False
     grids: Mapping[str, Sequence[float]] = field(default_factory=dict)
     seeds: int = 0
 

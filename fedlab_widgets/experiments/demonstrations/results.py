@@ -20,14 +20,12 @@ class Result(NamedTuple):
         seeds: How many were measured.
         verdict: "beats", "trails", "equals", "close", "undecided" or "untested"; for an attack or a partition, which
             neither wins nor loses, "above" or "below".
-        of_claim: The verdict in the index of papers, such as "Holds", if these runs decide it.
         figures: For each metric its label, the run's mean and the rival's, as text.
         seconds: The CPU time of both runs.
     """
 
     seeds: int
     verdict: str
-    of_claim: str
     figures: Sequence[Sequence[str]]
     seconds: float
 

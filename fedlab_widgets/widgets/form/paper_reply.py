@@ -20,12 +20,11 @@ def paper_reply(paper: Paper) -> str:
 
 
 def notebook_line(paper: Paper | None) -> str:
-    """As HTML: the notebook's claim, verdict, result and link; "" without a notebook."""
+    """As HTML: the notebook's claim, result and link; "" without a notebook."""
     if paper is None or not paper.notebook:
         return ""
     claim = f"{translate('Claim in the notebook:')} {paper.claim}"
-    verdict = translate(paper.verdict)
-    return f"<p>{escape(claim)} <b>{escape(verdict)}.</b> {escape(paper.result)} {_link(paper.notebook)}</p>"
+    return f"<p>{escape(claim)} {escape(paper.result)} {_link(paper.notebook)}</p>"
 
 
 def _link(notebook: str) -> str:

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from ...core.language import numerals, translate, translate_label
 from ...core.text import size, span
 from ...core.threads import aside
-from ...experiments.demonstrations.papers import paper_of
 from ...parts.task.benchmarks.downloadable import Downloadable
 from ...runs.report.headline_metric import headline_of
 from ...runs.report.run_metrics import column_of
@@ -85,13 +84,8 @@ def stored_verdict(example: QuickStart) -> str:
         for label, own, other in example.result.figures[:2]
     ]
     sentences = [verdicts[example.result.verdict], *map(numerals, figures)]
-    if example.result.of_claim:
-        sentences.insert(0, f"{translate(example.result.of_claim)}.")
     if example.setting:
         sentences.append(translate("Setting: {setting}.", setting=translate(example.setting)))
-    if (paper := paper_of(example.title)) and paper.notebook:
-        verdict = translate(paper.verdict)
-        sentences.append(translate("The gallery's notebook is closer to the paper: “{verdict}”.", verdict=verdict))
     return " ".join(sentences)
 
 

@@ -38,7 +38,7 @@ def test_one_click_trains_a_paper_beside_its_rival_with_the_claim_and_the_result
     assert [run.experiment, s.lab._state.selected_run.baseline.experiment] == wanted.runs
     assert s.lab._state.selected_run.name == "RFFL"
     _, own, rival = result_of(wanted).figures[0]
-    assert all(text in s.lab._point.value for text in (wanted.claim, own, rival, "Holds.")) and not s.notice["offer"]
+    assert all(text in s.lab._point.value for text in (wanted.claim, own, rival)) and not s.notice["offer"]
     assert s.lab.board.controls["metric"] == "attacker_accuracy"
     plotted = s.lab.board.runs()
     shown = [each.rows[wanted.experiment.rounds]["headline"] for each in plotted]
@@ -80,5 +80,5 @@ def test_a_paper_of_the_gallery_links_to_its_notebook_and_changes_nothing(screen
     (tmp_path / "gallery").mkdir()
     (tmp_path / "gallery" / paper.notebook).touch()
     s.lab.wish_line.submit("PortaSpeech")
-    assert f'href="gallery/{paper.notebook}"' in s.lab.wish_line.said and paper.verdict in s.lab.wish_line.said
+    assert f'href="gallery/{paper.notebook}"' in s.lab.wish_line.said and paper.result in s.lab.wish_line.said
     assert s.lab.experiment == fl.Experiment()
