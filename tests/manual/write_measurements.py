@@ -28,7 +28,7 @@ PAGE = DOCS / "reference" / "measurements.md"
 FIGURES = DOCS / "assets" / "results"
 # Decimals keep their trailing zeros.
 DATA = tomllib.loads((DOCS / "assets" / "measurements.toml").read_text(encoding="utf-8"), parse_float=Decimal)
-BLUE, ORANGE = "#0072B2", "#E69F00"
+BLUE, ORANGE, GREEN = "#0072B2", "#E69F00", "#009E73"
 USUAL_MEASURE = "test accuracy (%) after the last round"
 AXIS_LIMIT = 5   # in tolerances; some controls are over 50 away
 
@@ -146,11 +146,11 @@ def learning_rate_figure() -> go.Figure:
 
 
 def figures() -> dict[Path, go.Figure]:
-    workloads = [f"{name}: {model}, {weights:,} weights<br>{clients} clients"
-                 for name, model, weights, clients, _ in DATA["tables"]["rounds"]["rows"]]
+    loops = {"FedLab Widgets": column("standard", "Ours (s)"),
+             "Loop that tests in every round": column("standard", "Loop that tests in every round (s)"),
+             "Loop that tests as often as we do": column("standard", "Loop that tests as often (s)")}
     libraries = {"FedLab Widgets": column("peers", "Ours (s)"), "Fastest peer": column("peers", "Peer (s)")}
-    return {FIGURES / "rounds.png": bars(workloads, {"Ours": column("rounds", "Speed-up")},
-                                         "Speed-up on two cores over a single-threaded loop"),
+    return {FIGURES / "standard.png": bars(column("standard", "Model"), loops, "Seconds per run (lower is better)"),
             FIGURES / "peers.png": bars(column("peers", "Workload"), libraries, "Seconds per run (lower is better)"),
             FIGURES / "reproductions.png": reproduction_figure(),
             FIGURES / "learning_rate.png": learning_rate_figure()}
@@ -164,7 +164,7 @@ def write_figure(path: Path) -> None:
     """Render one of the figures, which needs Chromium."""
     figure = figures()[path]
     values = plotted(figure)
-    figure.update_layout(template="simple_white", colorway=[BLUE, ORANGE], xaxis_showgrid=True,
+    figure.update_layout(template="simple_white", colorway=[BLUE, ORANGE, GREEN], xaxis_showgrid=True,
                          margin={"l": 60, "r": 20, "t": 10, "b": 45})
     with tempfile.TemporaryDirectory() as folder:
         rendered = Figure(path.stem, figure, pd.DataFrame()).save(Path(folder, path.name), "page")
