@@ -10,6 +10,7 @@ from collections.abc import Callable, Coroutine, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from html import escape, unescape
 from pathlib import Path
+from textwrap import wrap
 from typing import TYPE_CHECKING
 
 import pandas as pd
@@ -18,8 +19,10 @@ import plotly.graph_objects as go
 from ..core.errors import BadInput
 from ..core.spec.synonyms import MemberHints
 from ..core.user_files import write_files
+from .axes import literal
 from .spreadsheet import ENCODING, csv_text
 from .svg import svg
+from .theme import SOFT
 
 if TYPE_CHECKING:
     from ipywidgets import Widget
@@ -30,16 +33,24 @@ SUFFIXES = (".pdf", ".svg", ".png", ".html")
 INCHES = {"column": 3.35, "page": 7.0}
 PIXELS, DOTS = 96, 300   # an inch on a page of HTML, and in a PNG
 PATIENCE = 60            # seconds for one picture; 3 are usual
-ROW = 17                 # pixels a row of names takes
+ROW = 17                 # pixels of a line of text
+CAPTION_WIDTH = 90       # characters
 
 
 class Figure(MemberHints):
-    """A figure that displays itself in a notebook. `figure` is the Plotly figure and `data` the plotted values."""
+    """A figure that displays itself in a notebook.
+
+    Attributes:
+        figure: The Plotly figure.
+        data: The plotted values.
+        caption: The text that a notebook shows below it. Saved images leave it to your document.
+    """
 
     _hints = "figure"
 
     def __init__(self, name: str, figure: go.Figure, data: pd.DataFrame):
         self.name, self.figure, self.data = name, figure, data
+        self.caption: str = getattr(figure, "_caption", "")
 
     def __repr__(self) -> str:
         return f"<Figure {self.name}, {len(self.data)} rows of {', '.join(map(str, self.data))}>"
@@ -51,9 +62,21 @@ class Figure(MemberHints):
 
     def _repr_mimebundle_(self, include=None, exclude=None) -> dict:
         """The figure where plotly is known (JupyterLab, VS Code), and as SVG everywhere else. No script."""
-        figure = json.loads(self.figure.to_json())   # NaN becomes null; kernels refuse to send it
+        figure = json.loads(self._with_caption().to_json())   # NaN becomes null; kernels refuse to send it
         return {"application/vnd.plotly.v1+json": figure | {"config": {"displaylogo": False}},
                 "text/html": self._svg(), "text/plain": repr(self)}
+
+    def _with_caption(self) -> go.Figure:
+        """A copy for a screen, where there is no document to hold the caption."""
+        if not (lines := wrap(self.caption, CAPTION_WIDTH)):
+            return self.figure
+        figure, room = go.Figure(self.figure), ROW * len(lines) + 4
+        below, height = figure.layout.margin.b or 0, (figure.layout.height or 320) + room
+        figure.add_annotation(text=literal("\n".join(lines)), font={"color": SOFT, "size": 12}, showarrow=False,
+                              xref="paper", x=1, xanchor="right", align="right",
+                              yref="paper", y=0, yanchor="top", yshift=-below)
+        keys(figure, 700, height, 13)
+        return figure.update_layout(height=height, margin_b=below + room, showlegend=self.figure.layout.showlegend)
 
     def _svg(self) -> str:
         """The charts as they were described, without later edits of `figure`. A user's own figure has only data."""
@@ -127,7 +150,7 @@ class Figure(MemberHints):
         write_files({table: data, path: picture})
 
     def _html(self) -> bytes:
-        page = self.figure.to_html(include_plotlyjs=True, include_mathjax=False, config={"displaylogo": False})
+        page = self._with_caption().to_html(include_plotlyjs=True, include_mathjax=False, config={"displaylogo": False})
         face = f"<style>@font-face{{font-family:'Open Sans';src:url(data:font/woff2;base64,{_font()})}}</style>"
         return page.replace("<head>", f"<head><title>{escape(self.name)}</title>{face}", 1).encode()
 

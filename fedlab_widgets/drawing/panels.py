@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import re
 from collections.abc import Mapping
 from textwrap import fill
 from typing import Any
@@ -12,9 +11,8 @@ import plotly.graph_objects as go
 
 from .axes import _blank, _legend, literal
 from .chart import Chart, titled
-from .figure import keys
-from .plotly_figure import ROW, plotly_figure
-from .theme import SOFT
+from .figure import ROW, keys
+from .plotly_figure import plotly_figure
 
 GAP, BELOW = 0.05, 46   # between columns, as a fraction of the width; pixels under a row, for its axis
 
@@ -23,12 +21,10 @@ def plotly_panels(charts: Mapping[str, Chart], across: int = 0, tall: int = 200)
     """The charts under their titles, by default up to three across, or two in a printed column. A row has one y axis.
     """
     figure = _joined(charts)
-    said = {title: re.split(r"(?<=\.) ", chart.note) for title, chart in charts.items()}
-    note = " ".join(dict.fromkeys(line if all(line in each for each in said.values()) else f"{title}: {line}"
-                                  for title, lines in said.items() for line in lines if line))
+    notes = dict.fromkeys(chart.note for chart in charts.values())
+    figure._caption = next(iter(notes)) if len(notes) == 1 else _by_title(charts)
     across = across or (2 if len(charts) == 4 else min(len(charts), 3))
-    figure.update_layout(_layout(charts, note, across, tall, 90),
-                         meta={"column": _layout(charts, note, min(across, 2), 110, 56)})
+    figure.update_layout(_layout(charts, across, tall, 90), meta={"column": _layout(charts, min(across, 2), 110, 56)})
     return keys(figure, 700, figure.layout.height, 13)
 
 
@@ -51,12 +47,9 @@ def plotly_above_panels(main: Chart, panels: Mapping[str, Chart]) -> go.Figure:
             figure.layout[f"yaxis{i + 2}"].update(showticklabels=False, title_text="")
         figure.add_annotation(text=literal(title), x=(i + 0.5) * wide - GAP / 2, y=0.36, xanchor="center",
                               yanchor="bottom")
-    rows = {"Top": main, "Bottom": next(iter(panels.values()))}
-    notes = literal("\n".join(f"{row}: {chart.note}" for row, chart in rows.items() if chart.note))
-    figure.add_annotation(text=f"<span style='font-size:0.9em'>{notes}</span>", x=1, y=0, xanchor="right",
-                          yanchor="top", yshift=-BELOW - ROW, align="right", font_color=SOFT)
+    figure._caption = _by_title({"Top": main, "Bottom": next(iter(panels.values()))})
     figure.update_annotations(xref="paper", yref="paper", showarrow=False)
-    figure.update_layout(height=620, margin_b=BELOW + 4 * ROW, yaxis_domain=[0.54, 1], hovermode="closest")
+    figure.update_layout(height=570, margin_b=BELOW + ROW, yaxis_domain=[0.54, 1], hovermode="closest")
     return keys(figure, 700, figure.layout.height, 13)
 
 
@@ -68,6 +61,10 @@ def plotly_squares(charts: Mapping[str, Chart], heading: str = "") -> go.Figure:
                                            hovermode="closest", meta={"column": _squares(charts, heading, 1, 250, 44)})
     figure.update_xaxes(title_font_size=12).update_yaxes(title_font_size=12)
     return keys(figure, width, figure.layout.height, 13)
+
+
+def _by_title(charts: Mapping[str, Chart]) -> str:
+    return " ".join(f"{title}: {chart.note}" for title, chart in charts.items() if chart.note)
 
 
 def _joined(charts: Mapping[str, Chart]) -> go.Figure:
@@ -107,13 +104,12 @@ def _squares(charts: Mapping[str, Chart], heading: str, across: int, side: int, 
     return layout | {"annotations": [text | flush_left for text in texts if text["text"]]}
 
 
-def _layout(charts: Mapping[str, Chart], note: str, across: int, tall: int, characters: int) -> dict[str, Any]:
+def _layout(charts: Mapping[str, Chart], across: int, tall: int, characters: int) -> dict[str, Any]:
     """The places of panels that are `tall` pixels high, in a figure with room for so many characters in a line."""
-    titles, note = [fill(title, characters // across - 2) for title in charts], fill(note, characters)
+    titles = [fill(title, characters // across - 2) for title in charts]
     above = ROW * max(title.count("\n") + 1 for title in titles)
     whole = math.ceil(len(charts) / across) * (above + tall + BELOW) - BELOW
-    below = BELOW + ROW * len(note.splitlines())
-    layout: dict[str, Any] = {"height": whole + below + 3 * ROW, "margin": {"b": below}}
+    layout: dict[str, Any] = {"height": whole + BELOW + 3 * ROW, "margin": {"b": BELOW}}
     texts = []
     for i, (title, chart) in enumerate(zip(titles, charts.values(), strict=True)):
         (row, column), wide = divmod(i, across), (1 + GAP) / across
@@ -123,6 +119,4 @@ def _layout(charts: Mapping[str, Chart], note: str, across: int, tall: int, char
                                    "title": {"text": "" if column else literal(fill(chart.y.title, tall // 6))}}
         texts.append({"text": literal(title), "x": left + (wide - GAP) / 2, "y": top, "xanchor": "center",
                       "yanchor": "bottom"})
-    texts.append({"text": f"<span style='font-size:0.9em'>{literal(note)}</span>", "x": 1, "y": 0, "xanchor": "right",
-                  "yanchor": "top", "yshift": -BELOW, "align": "right", "font": {"color": SOFT}})
     return layout | {"annotations": [text | {"xref": "paper", "yref": "paper", "showarrow": False} for text in texts]}

@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from textwrap import wrap
 from typing import Any
 
 import numpy as np
@@ -30,11 +29,10 @@ from .chart import (
     Shades,
     Vectors,
 )
-from .figure import keys
+from .figure import ROW, keys
 from .svg import outlined
 from .theme import CARD, INK, LIGHT, SOFT
 
-ROW, NOTE_WIDTH = 17, 56   # pixels of a line of text; characters of a note that fit a printed column
 Traces = list[dict[str, Any]]
 
 
@@ -51,13 +49,7 @@ def plotly_figure(chart: Chart) -> go.Figure:
     tick_rows = max((text.count("\n") + 1 for _, text in chart.x.marks()), default=0)
     labels = ROW * (tick_rows + len(chart.x.title.splitlines())) + 14
     above, below = (labels, 8) if chart.x.top else (8, labels)
-    if note := wrap(chart.note, NOTE_WIDTH):   # right-aligned, so that it can extend below the labels of the y axis
-        text = literal("\n".join(note))
-        annotations.append({"text": f"<span style='font-size:0.9em'>{text}</span>", "x": 1, "y": 0, "xref": "paper",
-                            "yref": "paper", "xanchor": "right", "yanchor": "top", "yshift": -below, "align": "right",
-                            "showarrow": False, "font": {"color": SOFT}})
-        below += ROW * len(note) + 4
-    plot = chart.height or (min(420, max(560 * chart.ratio, 120)) if chart.equal else 240 if note else None)
+    plot = chart.height or (min(420, max(560 * chart.ratio, 120)) if chart.equal else None)
     height = None if plot is None else round(plot + above + below + ROW * math.ceil(len(chart.legend) / 3))
     curves = any(isinstance(mark, (Line, Band, Bars)) for mark in chart.marks) and not any(
         getattr(mark, "tips", ()) for mark in chart.marks)
@@ -73,6 +65,7 @@ def plotly_figure(chart: Chart) -> go.Figure:
             "type": "category", "tickvals": [bars.categories[int(at)] for at, _ in chart.x.ticks or ()] or None,
             "autotickangles": [0, 30, 90]})
     figure._charts = [chart]   # for `Figure` to draw as SVG
+    figure._caption = chart.note
     return keys(figure, 700, height or 360, 13).update_layout(showlegend=bool(chart.legend))
 
 

@@ -62,6 +62,10 @@ def lines(table: SweepTable) -> Chart:
         marks += [Segments(bars, 1.5, colour=style(i)["colour"]),
                   Line([x for x, *_ in points], [mean for _, mean, _ in points], 2 if scale else 0,
                        symbol=SYMBOLS[i % len(SYMBOLS)], name=", ".join(table.labels(row)), **style(i))]
+        marks += [Label((x + nudge, metric.factor * table.results[*row, name].mean), flags, "start", (4, 7),
+                        colour=style(i)["colour"])
+                  for x, name in zip(at, across, strict=True)
+                  if (flags := table.flags((*row, name))) and table.results.get((*row, name), Cell()).n]
     margin = width * (0.08 if scale else 0.5 / max(len(at) - 1, 1))
     x = Axis((min(at) - margin, max(at) + margin), title + " (log scale)" * (scale == "log"),
              _ticks([table.labels((name,), len(table.axes) - 1)[0] for name in across], at))

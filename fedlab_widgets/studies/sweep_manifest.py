@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import json
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
@@ -99,13 +99,9 @@ class Manifest(BaseModel):
         rows = sorted(rows, key=lambda row: (place[tuple(row[axis] for axis in self.axes)], row["seed"]))
         mixed = version_marks(rows)
         rows = [row | {"marks": (*row["marks"], *its)} for row, its in zip(rows, mixed, strict=True)]
-        clauses: dict[str, dict[str, str]] = {}
         known = [(each.names, each.marks) for each in self.combinations]
-        for names, its in [*known, *((tuple(row[axis] for axis in self.axes), row["marks"]) for row in rows)]:
-            name = names[[*self.axes].index(METHOD)] if METHOD in self.axes else " with ".join(names)
-            for mark in its:   # seeds may differ in a figure
-                clauses.setdefault(name, {}).setdefault(re.sub(r"\d+%", "", mark), mark)
-        marks = {name: listed([*its.values()]) for name, its in clauses.items()}
+        known += [(tuple(row[axis] for axis in self.axes), row["marks"]) for row in rows]
+        marks = _footnotes(known, [*self.axes].index(METHOD) if METHOD in self.axes else None)
         data = pd.DataFrame([row | {"marks": "; ".join(row["marks"])} for row in rows])
         data = data.drop(columns=["warnings", ORIGIN, MECHANISM], errors="ignore")
         for at, (setting, values) in enumerate(self.tuned.items() if rows else (), len(self.axes)):
@@ -153,6 +149,22 @@ class Manifest(BaseModel):
                     f"{'; '.join(some[:3])}{'; and others' * (len(some) > 3)}.")
             sweep = replace(sweep, missing=missing, text="", notes=(note, *sweep.notes))
         return sweep
+
+
+def _footnotes(known: Iterable[tuple[Names, Iterable[str]]], methods: int | None) -> dict[str, str]:
+    """The marks by the name of a method if all its combinations have them, and otherwise by that of the combination."""
+    by_cell: dict[Names, dict[str, str]] = {}
+    for names, marks in known:
+        own = by_cell.setdefault(names, {})
+        for mark in marks:   # seeds may differ in a figure
+            own.setdefault(re.sub(r"\d+%", "", mark), mark)
+    clauses: dict[str, dict[str, str]] = {}
+    for names, own in by_cell.items():
+        alike = [] if methods is None else [its for other, its in by_cell.items() if other[methods] == names[methods]]
+        for key, mark in own.items():
+            is_of_method = methods is not None and all(key in its for its in alike)
+            clauses.setdefault(names[methods or 0] if is_of_method else " with ".join(names), {}).setdefault(key, mark)
+    return {name: listed([*own.values()]) for name, own in clauses.items()}
 
 
 def _with_tuples(columns: dict[str, list[Any]]) -> dict[str, list[Any]]:

@@ -30,7 +30,7 @@ COVERAGE = {NOT_THE_MODEL, ONLY_SHARED, WITHOUT_NOISE}   # the caveats that are 
 FILE = "results-{}.json"   # beside the folder of a run
 ENDED = ("finished", "failed")
 SELECTED = "selected_round"
-APART = ("time", "trips", "bytes_up", "bytes_down", "update_norm")   # of a last round, so not in `Sweep.data`
+APART = ("time", "trips", "bytes_up", "bytes_down", "update_norm")   # not in `Sweep.data`
 
 
 @full_text()

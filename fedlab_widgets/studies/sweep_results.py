@@ -19,11 +19,12 @@ from ..core.user_files import write_files
 from ..disparity.gap_metrics import OVERALL, stem
 from ..drawing.chart import Axis, Chart, titled
 from ..drawing.spreadsheet import ENCODING, csv_text
+from ..experiments.editing import METHOD_SLOTS
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
 from ..runs.report.headline_metric import PERSONAL, personalises
 from ..runs.report.primary_metric import PrimaryMetric
-from ..runs.report.run_metrics import Metric, derived_gaps, describe, reported_value
+from ..runs.report.run_metrics import BYTE_COLUMNS, Metric, derived_gaps, describe, reported_value
 from ..runs.run import Run
 from .sweep_automatic import ADJUSTED, Values
 from .sweep_methods import METHOD, row_name
@@ -99,7 +100,7 @@ class Sweep(MemberHints):
 
         Args:
             read: A column of `data` or of the runs' history, or a list of them. By default `default_metric`, with
-                further columns for forgetting and unseen clients if the runs record them.
+                further columns for forgetting and unseen clients if the runs record them. Bytes are summed over rounds.
             formatted: Return the table as a paper prints it: mean ± standard deviation, with the last axis across,
                 or else a column for each of several metrics.
 
@@ -194,8 +195,8 @@ class Sweep(MemberHints):
     def to_latex(self, path: str | Path | None = None, read: str | Sequence[str] | None = None) -> str:
         """The same table for LaTeX's booktabs, with a caption.
 
-        The best mean is bold, together with those that `fl.difference` does not find worse. If it finds none worse, or
-        cannot compare them, none is bold.
+        Among rival methods, the best mean is bold, together with those that `fl.difference` does not find worse. If it
+        finds none worse, or cannot compare them, none is bold.
 
         Args:
             path: A file to write it to.
@@ -304,9 +305,16 @@ class Sweep(MemberHints):
             after += " with differential privacy"
         methods = [*self.axes].index(METHOD) if METHOD in self.axes else None
         return SweepTable(dict(zip(titles, self.axes.values(), strict=True)), results, self.describe(read),
-                          len(self.seeds), after, self.statements, methods, self.marks, trials=self._trial_counts(),
+                          len(self.seeds), after, self.notes, methods, self.marks, trials=self._trial_counts(),
                           selected=self._selected_rounds(), verdicts=self._verdicts if "folder" in self.data else None,
-                          automatic=self._automatic)
+                          automatic=self._automatic, rivals=self._rival_axis())
+
+    def _rival_axis(self) -> int | None:
+        """The position of the axis whose values compete: the methods, or else the parts that make up one."""
+        slots = [METHOD, *METHOD_SLOTS, "local.correct"]
+        if self.private or "epsilon" not in self.data:   # training without privacy is no rival of DP-SGD
+            slots.append("local")
+        return next(([*self.axes].index(slot) for slot in slots if len(self.axes.get(slot, ())) > 1), None)
 
     @cached_property
     def _verdicts(self) -> Verdicts:
@@ -320,11 +328,6 @@ class Sweep(MemberHints):
     def _selected_rounds(self) -> dict[Names, int]:
         rows = self._cells(SELECTED).itertuples(index=False, name=None) if SELECTED in self.data else ()
         return {row[:-4]: round(cell.mean) for row in rows if (cell := Cell(*row[-4:])).n}
-
-    @property
-    def statements(self) -> tuple[str, ...]:
-        """What the rows share, and where they differ."""
-        return (self.shared, *self.notes) if self.shared else self.notes
 
     def label(self, axis: str, name: str) -> str:
         """The name of an axis's value as tables and figures show it."""
@@ -421,6 +424,8 @@ class Sweep(MemberHints):
 
 
 def _from_rows(run: Run, name: str) -> float:
+    if name in BYTE_COLUMNS["megabytes"]:
+        return sum(row[name] for row in run.rows)
     gap = derived_gaps(run, name).get(name)
     return reported_value(run, name, gap or [math.nan if row.get(name) is None else row[name] for row in run.rows])
 

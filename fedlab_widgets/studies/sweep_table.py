@@ -70,12 +70,13 @@ class SweepTable:
         context: What follows the metric in the caption, such as " after 30 rounds".
         notes: Sentences that end the caption.
         methods: The position of the method axis, if there is one.
-        marks: By name, how each marked method departs from the shared setting.
+        marks: By the name of a method or of a combination, how it departs from the shared setting.
         one_column: Give each combination a row instead, so that other metrics fit beside this one.
         trials: The number of candidates that tuning tried, by combination.
         selected: The mean round of the models that early stopping selected, by combination.
         verdicts: Compares the combinations. Without it, nothing is bold.
         automatic: By path, the automatic values that differ between combinations.
+        rivals: The position of the axis whose values compete. Without one, nothing is bold.
     """
 
     axes: Mapping[str, Names]
@@ -91,6 +92,7 @@ class SweepTable:
     selected: Mapping[Names, int] = field(default_factory=dict)
     verdicts: Verdicts | None = field(default=None, compare=False, repr=False)
     automatic: Mapping[str, Values] = field(default_factory=dict)
+    rivals: int | None = None
 
     def labels(self, names: Names, first: int = 0) -> list[str]:
         """Names as they are shown, with the mark of a method. `first` is the position of the first one's axis."""
@@ -146,7 +148,7 @@ class SweepTable:
 
     def flags(self, names: Names) -> str:
         """The signs that refer from a result to the caption."""
-        is_marked = self.methods is None and " with ".join(names) in self.marks   # no method's name can carry it
+        is_marked = " with ".join(names) in self.marks and self.labels(names) == [*names]   # no name carries it
         return CONSTANT * (names in self.constant_gaps) + MARK * is_marked
 
     @cached_property
@@ -159,14 +161,12 @@ class SweepTable:
 
     @cached_property
     def rankings(self) -> list[Ranking]:
-        """One for the methods in each setting, or without a method axis for each value of the last of several."""
-        if self.verdicts is None or self.metric.higher_is_better is None:
+        """One for the rivals in each setting."""
+        if self.verdicts is None or self.rivals is None or self.metric.higher_is_better is None:
             return []
         rivals: dict[Names, list[Names]] = {}
         for names, cell in self.results.items():
-            setting = names[-1:] if len(names) > 1 else ()
-            if self.methods is not None:
-                setting = names[:self.methods] + names[self.methods + 1:]
+            setting = names[:self.rivals] + names[self.rivals + 1:]
             # The mean of the seeds that did not fail would flatter a combination.
             if cell.n and not cell.failed and names not in self.constant_gaps:
                 rivals.setdefault(setting, []).append(names)
@@ -206,18 +206,12 @@ def caption(tables: Sequence[SweepTable]) -> str:
 
 
 def caption_with_bold(tables: Sequence[SweepTable]) -> str:
-    """`caption`, followed by what bold type means, or why there is none."""
+    """`caption`, followed by what any bold type means."""
     first, sentences = tables[0], [caption(tables)]
-    rivals = "of each column" if first.methods is None else "in each setting"
-    if first.methods is None and first.one_column and len(first.axes) > 1:
-        rivals += f" for each value of “{[*first.axes][-1]}”"
-    basis = "paired 95% interval" if first.seeds > 1 else "95% interval, resting on one seed"
     if any(table.winners for table in tables):
-        sentences.append(f"Bold marks the best result {rivals} and those ahead of the first that is clearly worse "
-                         f"({basis}).")
-    elif any(not ranking.obstacle for table in tables for ranking in table.rankings):
-        sentences.append(f"Nothing is bold, because no ranked result is clearly worse than the best {rivals} "
-                         f"({basis}).")
+        scope = " in each setting" * any(len(table.rankings) > 1 for table in tables)
+        basis = "the held-out samples of one seed" if first.seeds == 1 else "paired seeds"
+        sentences.append(f"Bold marks the best results{scope}, where {basis} show that the others are worse.")
     sentences += [note for table in tables for note in table.ranking_notes()]
     return " ".join(dict.fromkeys(sentences))
 

@@ -84,7 +84,7 @@ def save_sweep(path: str | Path, sweep: Sweep, title: str = "") -> Path:
     """Save the runs of a sweep that have ended."""
     runs = [StoredRun(sweep.path / folder) for folder in sweep.data.get("folder", ())]
     path, labels = _checked(path, runs), [*sweep.summary().axes, slot_label("seed")]
-    menus, notes = [], [*sweep.statements]
+    menus, notes = [], [*filter(None, (sweep.shared, *sweep.notes))]
     for axis, label in zip([*sweep.axes, "seed"], labels, strict=True):
         values = [sweep.label(axis, value) for value in sweep.data[axis].tolist()]
         texts = {value: option_text(axis, value, run.experiment) for value, run in zip(values, runs, strict=True)}
