@@ -89,8 +89,14 @@ class Run(StoredRun, MemberHints):
 
         With groups, it also has ratios such as "parity_ratio", the test set's "test_parity_gap", and each group against
         `evaluate.reference_group`, as in "parity_gap(Black - White)" and "parity_ratio(Black / White)". It is empty
-        before the first evaluation. Example: `run.reported["accuracy"]`.
+        before the first evaluation. With several seeds, it has their means and their largest "epsilon".
+        Example: `run.reported["accuracy"]`.
         """
+        from .report.run_metrics import mean_row
+
+        return mean_row([run._own_report() for run in (self, *self.replicates)])
+
+    def _own_report(self) -> dict[str, Any]:
         from .report.run_metrics import derived_gaps
 
         if not (row := self._reported_row):

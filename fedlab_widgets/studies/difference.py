@@ -22,9 +22,9 @@ Result = Run | Sequence[Run] | Sweep
 def difference(before: Result, after: Result, metric: str | None = None) -> Difference:
     """Say what was changed between two results, and whether each metric is better, worse, equal or undecided.
 
-    Two single runs are paired on each held-out sample. Their interval also allows for the variation between rounds, but
-    not for what another seed would change. Over seeds, it is the paired t interval, which ends at the least lead if
-    all seeds agree. Runs on different test data get no verdict.
+    Two single runs get an interval that covers only the choice of held-out samples. Two to four seeds decide if all
+    their differences exceed the tolerance in the same direction. More get the paired t interval. Runs on different
+    test data get no verdict.
 
     Args:
         before: The reference: a run, a run with several `seeds`, or a list of runs that differ only in their seed,

@@ -11,7 +11,7 @@ import numpy as np
 
 from ..disparity.group_gaps import FEW
 from ..engine.metrics.evaluation import accuracies
-from ..runs.comparison.rule import Effect, binomial_error, over_seeds, with_least_error
+from ..runs.comparison.rule import Effect, binomial_error, quantile, t_interval
 from ..runs.report.run_metrics import Metric
 
 WORST, MEAN = "worst client", "mean client"
@@ -39,7 +39,7 @@ class Change(NamedTuple):
     @property
     def effect(self) -> Effect:
         changes = [*self.by_seed.values()]
-        return _with_sampling_error(over_seeds(RATE, np.zeros(len(changes)), changes), [self])
+        return _with_sampling_error(t_interval(RATE, np.zeros(len(changes)), changes), [self])
 
     @property
     def margin(self) -> float:
@@ -88,15 +88,16 @@ def paired_changes(before: Mapping[int, Mapping[Key, Score]],
 
 
 def _with_sampling_error(effect: Effect, changes: Sequence[Change], comparisons: int = 1) -> Effect:
-    """Apply the rule's lower bound to an effect that rests on several groups, whose sampling errors are independent."""
+    """Widen the interval to the groups' sampling error: in a small group, all seeds may agree on one sample."""
     error = math.hypot(*(binomial_error(change.mean, change.samples) for change in changes))
-    return with_least_error(effect, error, comparisons)
+    margin = float(np.maximum(effect.margin, quantile(comparisons) * error))
+    return Effect.with_margin(effect.metric, effect.before, effect.after, margin)
 
 
 def _excess(own: Change, other: Change, comparisons: int) -> Effect:
     """One group's change against another's."""
     others = [other.by_seed.get(seed, math.nan) for seed in own.by_seed]
-    effect = over_seeds(RATE, others, [*own.by_seed.values()], comparisons=comparisons)
+    effect = t_interval(RATE, others, [*own.by_seed.values()], comparisons)
     return _with_sampling_error(effect, [own, other], comparisons)
 
 

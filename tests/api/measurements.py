@@ -37,7 +37,6 @@ def measure(experiment: fl.Experiment, seed: int) -> Metrics:
             match event:
                 case Started():
                     found["majority"] = event.majority
-                    found["test_samples"] = event.test_rows
                 case RoundEnded():
                     found["upload"] += event.bytes_up
                     found["download"] += event.bytes_down

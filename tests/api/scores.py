@@ -25,7 +25,6 @@ class Metric(NamedTuple):
 
 
 MAJORITY = ("Majority class", "majority")
-ON_TEST_SET = ("accuracy", "accuracy_width_1")
 METRICS = {
     "accuracy": Metric("Accuracy, %", 100, 1, trivial=MAJORITY),
     "mean_client": Metric("Mean client accuracy, %", 100, 1, trivial=("Best constant per client", "client_majority")),
@@ -93,13 +92,12 @@ def seeds(demonstration: Demonstration, store: Store) -> tuple[int, ...]:
     return SEEDS[:1]
 
 
-def effect(demonstration: Demonstration, store: Store, own: Row, other: Row) -> Effect:
+def effect(demonstration: Demonstration, own: Row, other: Row) -> Effect:
     """How the recipe differs from another row in the demonstration's first metric."""
     name = demonstration.metric_names[0]
     shown = METRICS[name]
     metric = run_metrics.Metric(name, shown.label, "%" if shown.scale == 100 else "", shown.higher_is_better)
-    samples = store[fingerprint(demonstration.experiment)]["1"]["test_samples"] if name in ON_TEST_SET else None
-    return over_seeds(metric, other.values[name] / shown.scale, own.values[name] / shown.scale, samples)
+    return over_seeds(metric, other.values[name] / shown.scale, own.values[name] / shown.scale)
 
 
 def rows(demonstration: Demonstration, store: Store) -> list[Row]:

@@ -80,22 +80,21 @@ def test_only_new_runs_are_due_and_a_shared_baseline_only_once(tmp_path):
     assert len(missing(demonstrate("fedprox", "A claim.", baselines, setting={"local.lr": 0.2}), store, (1,))) == 2
 
 
-def test_a_verdict_allows_for_the_seeds_and_the_size_of_the_test_set():
+def test_a_verdict_allows_for_the_seeds():
     (demonstration,) = demonstrate("fedprox", "A claim.", {"FedAvg": {"method": fl.FedAvg()}})
 
-    def verdict(*gains, samples=10_000):
+    def verdict(*gains):
         store = {fingerprint(run): {} for run in demonstration.runs}
         for seed, gain in enumerate(gains, 1):
-            baseline = {"accuracy": 0.5 + seed / 20, "majority": 0.1, "test_samples": samples}
+            baseline = {"accuracy": 0.5 + seed / 20, "majority": 0.1}
             store[fingerprint(demonstration.baselines["FedAvg"])][str(seed)] = baseline
             own = baseline | {"accuracy": baseline["accuracy"] + gain}
             store[fingerprint(demonstration.experiment)][str(seed)] = own
-        return effect(demonstration, store, *rows(demonstration, store)[:2]).verdict
+        return effect(demonstration, *rows(demonstration, store)[:2]).verdict
 
     assert verdict(0.01, 0.011, 0.012) == verdict(0.02, 0.05, 0.08, 0.04, 0.06) == "better"
     assert verdict(-0.01, -0.011, -0.012) == "worse"
     assert verdict(0.001, 0.0, 0.001) == "equal"
-    assert verdict(0.01, 0.011, 0.012, samples=200) == verdict(0.02, 0.05, 0.08) == "undecided"
     assert verdict(0.3) == verdict(-0.05, 0.0, 0.05) == "undecided"
 
 

@@ -48,7 +48,7 @@ def verdict(demonstration: Demonstration, found: Effect) -> str:
 def against(demonstration: Demonstration, store: Store) -> list[str]:
     """The verdict against each rival, with its figure. A trivial predictor that is beaten is left out."""
     (own, *others), metric = rows(demonstration, store), demonstration.metric_names[0]
-    effects = [(other, effect(demonstration, store, own, other)) for other in others if metric in other.values]
+    effects = [(other, effect(demonstration, own, other)) for other in others if metric in other.values]
     return [
         f"{WORDS[verdict(demonstration, found)]} *{other.label}* ({other.text(metric)})"
         for other, found in effects
@@ -66,7 +66,7 @@ def figures(demonstration: Demonstration, own: Row, rival: Row) -> list[tuple[st
 def result(demonstration: Demonstration, store: Store) -> results.Result:
     own, rival, *_ = rows(demonstration, store)
     seconds = sum(store[fingerprint(row.experiment)]["1"]["cpu_seconds"] for row in (own, rival))
-    found = effect(demonstration, store, own, rival)
+    found = effect(demonstration, own, rival)
     return results.Result(
         len(seeds(demonstration, store)),
         verdict(demonstration, found),

@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.events import Evaluated, RoundEnded, Started
+from fedlab_widgets.core.events import Evaluated, RoundEnded
 from fedlab_widgets.core.spec.part import parts_in
 from fedlab_widgets.experiments.recipes import BOOK, Recipe
 from fedlab_widgets.experiments.scenarios import experiments_of, scenario_of
@@ -39,8 +39,6 @@ def final_metrics(experiment):
     for event in fl.stream(experiment):
         if isinstance(event, RoundEnded):
             metrics["bytes_up"] += event.bytes_up
-        elif isinstance(event, Started):
-            metrics["test_samples"] = event.test_rows
         elif isinstance(event, Evaluated):
             metrics |= event.metrics
     gc.collect()   # the tests collect seldom, and reference cycles hold each finished run's data
@@ -52,8 +50,7 @@ def by_seed(experiment, column, seeds=SEEDS):
 
 
 def effect_of(run, baseline, column, seeds=SEEDS):
-    samples = by_seed(run, "test_samples", seeds).min() if column == "accuracy" else None
-    return over_seeds(describe(column), by_seed(baseline, column, seeds), by_seed(run, column, seeds), samples)
+    return over_seeds(describe(column), by_seed(baseline, column, seeds), by_seed(run, column, seeds))
 
 
 @pytest.mark.slow

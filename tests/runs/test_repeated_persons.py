@@ -64,7 +64,7 @@ def test_a_report_repeats_the_recorded_range_without_the_ids(copies):
 def test_comparisons_resample_persons(copies, name):
     terms = influence(Record.of(copies), name, 1)._replace(is_fraction=False)
     as_samples = terms._replace(keys=np.arange(len(terms.keys)))
-    errors = [paired_error([(each.scaled(0, each.value), each)]) for each in (terms, as_samples)]
+    errors = [paired_error(each.scaled(0, each.value), each) for each in (terms, as_samples)]
     assert errors[0] / errors[1] == pytest.approx(VISITS**0.5, rel=0.15)
 
 

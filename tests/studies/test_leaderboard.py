@@ -109,7 +109,7 @@ def test_a_copy_with_few_seeds_does_not_outrank_its_baseline():
     accuracies, gaps = [0.8, 0.84] * 5, [0.1, 0.2] * 5
     table = board_of("fairness", best=[[0.85] * 10, [0.05] * 10], baseline=[accuracies, gaps],
                      entry=[accuracies[:2], gaps[:2]]).table().set_index("method")
-    assert table["rank"].to_dict() == {"best": 1, "baseline": 2, "entry": 2} and table.frontier.entry == "undecided"
+    assert table["rank"].to_dict() == {"best": 1, "baseline": 2, "entry": 2} and not table.frontier.entry
 
 
 def test_small_losses_do_not_add_up_along_a_frontier():

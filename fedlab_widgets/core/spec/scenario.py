@@ -17,7 +17,7 @@ class Scenario:
 
     Built-in scenarios are tuned on seed 0, and a baseline gets its best learning rate of 0.01, 0.03, 0.1, 0.3, 1 and 3.
     `pytest -m release tests/experiments/test_scenarios.py` checks each effect on at least five other seeds, by the
-    paired 95% interval that `fl.difference` uses. For "similar" accuracies, that interval lies within 2 points of zero.
+    paired 95% interval of `fl.difference`. For "similar" accuracies, that interval lies within 2 points of zero.
 
     Args:
         look: One sentence that says what to look at.

@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 import torch
 
-from ...runs.comparison.rule import Effect, over_seeds
+from ...runs.comparison.rule import Effect, t_interval
 from ...runs.report.run_metrics import describe
 from ..expect import close, expect, in_short
 
@@ -28,7 +28,7 @@ def standard_error(answer: Callable) -> str | None:
 def verdict(answer: Callable[[float, float], Any]) -> str | None:
     """Compare `verdict(low, high)`, for an interval in points, with the library's."""
     for low, high in (1, 3), (-3, -1), (-1, 3), (-0.2, 0.3), (0.1, 0.3), (0.2, 0.9), (-0.9, -0.2), (-2, 0.3), (-0.3, 2):
-        expected = Effect(describe("accuracy"), 0, (high + low) / 200, (high - low) / 200).verdict
+        expected = Effect(describe("accuracy"), 0, (high + low) / 200, low / 100, high / 100).verdict
         if str(found := answer(low, high)) != expected:
             return f"for {low:g} to {high:g} it gives {in_short(found)}, and it should be {expected!r}"
     return None
@@ -38,7 +38,7 @@ def paired_interval(answer: Callable) -> str | None:
     """Compare `paired_interval(first, second, comparisons)` with the library's interval."""
     for comparisons in 1, 4:
         for first, second in ACCURACIES:
-            effect = over_seeds(describe("accuracy"), first, second, comparisons=comparisons)
+            effect = t_interval(describe("accuracy"), first, second, comparisons)
             given = [*torch.tensor([first, second], dtype=torch.float64), comparisons]
             if wrong := expect(answer, given, [effect.low, effect.high], "the library gives"):
                 return wrong

@@ -10,11 +10,9 @@ from .sample_signatures import held_out_signatures
 
 
 def scoring_record(plan: Plan) -> dict[str, Any]:
-    """The held-out samples' signatures, and whether the user chose the validation samples or class weights."""
+    """The held-out samples' signatures, and whether the user chose class weights."""
     world = plan.world
     record: dict[str, Any] = {"held_out": held_out_signatures(plan)}
-    if world.data.is_validation is not None:
-        record["own_validation"] = True
     if weights := class_weights_of(world):
         record["weighs_classes"] = len(weights.values.cpu().unique()) > 1
     return record

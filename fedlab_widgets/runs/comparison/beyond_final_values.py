@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 from ...core.language import numerals, translate
 from ...disparity.explanation import MARGIN
@@ -15,9 +14,10 @@ from ..report.predictions import group_counts
 from ..report.run_metrics import Metric, column_of
 from .pair import Pair
 from .record import Curve, Record
-from .rule import MIN_EVALUATIONS, Effect, over_seeds, with_agreement
+from .rule import Effect, over_seeds
 
 ROUNDS_TO_TARGET = "rounds_to_target"
+MIN_EVALUATIONS = 5  # fewer do not show when a score was reached
 LEAST_SLOWDOWN = 1.5  # the ratio of rounds from which convergence is worth a mention
 WORKING_ATTACK = 0.5  # by which its success rate exceeds the model's own errors
 
@@ -28,7 +28,7 @@ def convergence(pairs: Sequence[Pair], quality: Effect) -> Effect | None:
     curves = [pair.curves(metric.name) for pair in pairs]
     is_comparable = all(max(first, default=0) == max(second, default=0) for first, second in curves)
     curves = [(_within(first, second), _within(second, first)) for first, second in curves]
-    is_comparable &= all(len(first) > MIN_EVALUATIONS for first, _ in curves)
+    is_comparable &= all(len(first) >= MIN_EVALUATIONS for first, _ in curves)
     if quality.direction or metric.higher_is_better is None or not is_comparable:
         return None
     sign = 1 if metric.higher_is_better else -1
@@ -36,20 +36,15 @@ def convergence(pairs: Sequence[Pair], quality: Effect) -> Effect | None:
     value = translate("{share:.1f}%", share=100 * target) if metric.unit == "%" else numerals(metric.format(target))
     rounds = Metric(ROUNDS_TO_TARGET, translate("Rounds to reach {value}", value=value), higher_is_better=False)
 
-    by_seed = []
-    for pair, both in zip(pairs, curves, strict=True):
-        # A run may have been as good earlier, by as much as a difference in the score is uncertain.
-        nearly = target - sign * max(pair.effect(metric).margin, quality.tolerance)
-        before, after = (_first_round(curve, target, sign) for curve in both)
-        early_before, early_after = (_first_round(curve, nearly, sign) for curve in both)
-        limits = early_after - before, after - early_before
-        by_seed.append(Effect(rounds, before, after, limits[1] - limits[0], limits))
-    effect = by_seed[0]
-    if len(by_seed) > 1:
-        effect = over_seeds(rounds, [each.before for each in by_seed], [each.after for each in by_seed])
-        effect = with_agreement(replace(effect, margin=max(effect.margin, 1)), by_seed)
-        longest = max(round for first, _ in curves for round in first) - 1  # no difference can exceed it
-        effect = replace(effect, limits=(max(effect.limits[0], -longest), min(effect.limits[1], longest)))
+    before, after = ([_first_round(curve, target, sign) for curve in side] for side in zip(*curves, strict=True))
+    if len(pairs) > 1:
+        effect = over_seeds(rounds, before, after).within(1, max(round for first, _ in curves for round in first))
+    else:
+        # The slower run must not have come within the score's margin of the target by then.
+        nearly = target - sign * max(quality.margin, quality.tolerance)
+        if max(_first_round(curve, nearly, sign) for curve in curves[0]) <= min(*before, *after):
+            return None
+        effect = Effect.with_margin(rounds, before[0], after[0], 0.0)
     fewer, more = sorted((effect.before, effect.after))
     return effect if effect.direction and more >= LEAST_SLOWDOWN * fewer else None
 

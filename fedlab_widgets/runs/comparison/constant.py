@@ -14,7 +14,7 @@ from ..report.headline_metric import personalises
 from ..report.predictions import group_counts
 from ..report.run_metrics import BALANCED, TEST_BALANCED, describe
 from .record import Record
-from .rule import Effect, quantile
+from .rule import Effect, over_samples, quantile
 from .sampling_error import sampling_error
 
 FEW = 0.05  # of the other classes' samples; a model that predicts these classes no more often hardly ever does
@@ -27,7 +27,7 @@ def against_constant(record: Record, round: int) -> Effect | None:
     if not has_one_predictor or primary.kind == "language" or math.isnan(primary.baseline + value):
         return None
     metric = describe(primary.name, primary)
-    return Effect(metric, primary.baseline, value, quantile(math.inf) * sampling_error(record, metric, round))
+    return over_samples(metric, primary.baseline, value, sampling_error(record, metric, round))
 
 
 def predicts_one_class(record: Record, round: int) -> bool:
@@ -50,8 +50,8 @@ def against_chance(record: Record, round: int) -> Effect | None:
     if name is None or personalises(record.headlines):
         return None
     value, metric = record.value(name, round), describe(name)
-    margin = quantile(math.inf) * sampling_error(record, metric, round)
-    return None if math.isnan(margin) else Effect(metric, 1 / len(record.recalls(name, round)), value, margin)
+    error = sampling_error(record, metric, round)
+    return None if math.isnan(error) else over_samples(metric, 1 / len(record.recalls(name, round)), value, error)
 
 
 def _has_skill(record: Record, round: int) -> bool:
@@ -60,7 +60,7 @@ def _has_skill(record: Record, round: int) -> bool:
         return False
     for name in record.directions:
         if ALIASES.get(name, name).startswith("roc_auc"):
-            margin = quantile(math.inf) * sampling_error(record, describe(name, record.metric), round)
+            margin = quantile() * sampling_error(record, describe(name, record.metric), round)
             if record.value(name, round) - margin > 0.5:
                 return True
     recalls = record.recalls(TEST_BALANCED, round)
@@ -74,14 +74,14 @@ def _has_skill(record: Record, round: int) -> bool:
     gain = -float(shares @ np.log(shares)) - record.value("loss", round)
     # The logarithm of a likelihood ratio has a variance of about twice its mean.
     samples = sizes.sum() / record.start.samples_per_id
-    return gain > 0 and gain > quantile(math.inf) * math.sqrt(2 * gain / samples)
+    return gain > 0 and gain > quantile() * math.sqrt(2 * gain / samples)
 
 
 def _beats_chance(recalls: Sequence[Rate], widening: float) -> bool:
     """Whether the recalls clearly sum to more than 1, as no constant's do. For two classes, their mean is an AUC."""
     smoothed = [((each.positives + 1) / (each.n + 2), each.n + 2) for each in recalls]
     variance = widening * sum(rate * (1 - rate) / samples for rate, samples in smoothed)
-    return sum(each.rate for each in recalls) - 1 > quantile(math.inf) * math.sqrt(variance)
+    return sum(each.rate for each in recalls) - 1 > quantile() * math.sqrt(variance)
 
 
 def shortfall(record: Record, round: int) -> Effect | None:

@@ -5,9 +5,6 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from statistics import fmean
-
-import numpy as np
 
 from ...core.data.metrics import direction_of
 from ...core.language import translate
@@ -33,10 +30,9 @@ from .changes import aimed_metrics
 from .changes_as_code import changed_settings
 from .constant import likeness_to_constant
 from .difference import Difference, printed_metrics
-from .influence import paired_error
 from .pair import Pair, share_a_duration
 from .record import Record
-from .rule import Effect, over_seeds, quantile, with_agreement, with_least_error
+from .rule import Effect, over_seeds
 from .sampling_error import OF_GROUPS, is_fraction
 
 FURTHER = (
@@ -78,7 +74,7 @@ class Contrast:
         obstacle = self._obstacle(pairs)
         effects = {name: self._effect(pairs, name) for name in dict.fromkeys([*leading, *self._further(pairs)])}
         withheld = {name: reason for name in effects if (reason := obstacle or _withheld(pairs, name, constant))}
-        effects |= {name: replace(effects[name], margin=math.nan) for name in withheld}
+        effects |= {name: replace(effects[name], low=math.nan, high=math.nan, by_seed=()) for name in withheld}
         is_judged = quality in effects.keys() - withheld.keys() and not any(constant)
         if is_judged and (rounds := convergence(pairs, effects[quality])):
             effects[ROUNDS_TO_TARGET] = rounds
@@ -144,9 +140,9 @@ class Contrast:
         values = effect.before, effect.after
         scored = self._after.metric.name if name in (*OF_PRIMARY, *OF_GROUPS) else name
         if all(0 <= value <= 1 and (metric.unit or is_fraction(self._after, scored, value)) for value in values):
-            low, high = effect.limits
-            return replace(effect, limits=(max(low, -1), min(high, 1)))
-        return effect
+            return effect.within(0, 1)
+        is_error = metric.higher_is_better is False and all(0 <= value < math.inf for value in values)
+        return effect.within(0, math.inf) if is_error else effect
 
     def _notes(
         self, pairs: Sequence[Pair], effects: dict[str, Effect], printed: list[str], withheld: dict[str, str]
@@ -164,7 +160,7 @@ class Contrast:
         yield from _direction_notes(self._after, effects)
 
     def _round_notes(self, pairs: Sequence[Pair]) -> Iterator[str]:
-        """Which rounds are compared, and what a single pair of runs cannot show."""
+        """Which rounds and seeds are compared."""
         if any(pair.is_cut_short for pair in pairs):
             yield translate("A run has not finished, so both are compared in the last round that they share.")
         if share_a_duration(self._before, self._after):
@@ -174,8 +170,6 @@ class Contrast:
             yield translate("Costs cover all rounds that were trained.")
         if len(pairs) == 1 and "seed" in self._changes:
             yield translate("The seeds differ, which alone can change the partition and the result.")
-        if len(pairs) == 1 and not pairs[0].shows_variation(self._quality(pairs)):
-            yield few_evaluations_note()
 
 
 def _measured(pairs: Sequence[Pair], names: Iterable[str], by: Callable[[Iterable[bool]], bool]) -> list[str]:
@@ -201,34 +195,11 @@ def _warning_notes(pairs: Sequence[Pair]) -> Iterator[str]:
         yield f"{who} warned that {finding}."
 
 
-def few_evaluations_note() -> str:
-    return translate("The runs differ in too few evaluations to allow for the variation between rounds.")
-
-
 def _over_seeds(pairs: Sequence[Pair], metric: Metric) -> Effect:
-    name = metric.name
-    before, after = zip(*(pair.values(name) for pair in pairs), strict=True)
-    measured = [pair for pair in pairs if pair.measured(name, all)]
-    if not measured:
-        return Effect(metric, sum(before) / len(pairs), sum(after) / len(pairs), math.nan)
-    effect = over_seeds(metric, before, after)
-    if name in TOTALS or (effect.is_negligible and all(pair.scores_same_model(name) for pair in pairs)):
-        return effect
-    # However well a few seeds agree, that may be the luck of the held-out samples.
-    error = float(np.nan_to_num(_error_of_mean(measured, metric)))
-    effect = with_least_error(effect, error)
-    if len(measured) < 2:
-        return effect
-    return with_agreement(effect, [pair.effect(metric) for pair in measured], quantile(math.inf) * error)
-
-
-def _error_of_mean(pairs: Sequence[Pair], metric: Metric) -> float:
-    """The sampling error of the mean difference. More seeds reduce it less if they share the samples."""
-    errors = [pair.error(metric) for pair in pairs]
-    if not pairs[0].is_scored_alike_by_all_seeds(metric.name):
-        return math.hypot(*errors) / len(pairs)
-    influences = [each for pair in pairs if (each := pair.influences(metric.name))]
-    return pairs[0].widening * paired_error(influences) if len(influences) == len(pairs) else fmean(errors)
+    before, after = zip(*(pair.values(metric.name) for pair in pairs), strict=True)
+    if not any(pair.measured(metric.name, all) for pair in pairs):
+        return Effect(metric, sum(before) / len(pairs), sum(after) / len(pairs))
+    return over_seeds(metric, before, after)
 
 
 def _count_notes(before: Record, after: Record) -> Iterator[str]:

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING
 from ...core.spec.guarantee import Guarantee, with_trust
 from ...drawing.html_table import html_table, tag
 from ..report.run_metrics import TOTALS
-from .rule import Effect, Verdict
+from .rule import SEEDS_FOR_INTERVAL, Effect, Verdict
 
 if TYPE_CHECKING:
     import pandas as pd
 
 COLUMNS = ("metric", "before", "after", "difference", "low", "high", "verdict", "note")
-HEADERS = ("Metric", "Before", "After", "Difference", "95% interval", "Verdict")
+ONE_SEED = "To see what other seeds change, train both with seeds=5."
 WIDTH = 110  # of printed sentences
 
 
@@ -66,13 +66,14 @@ class Difference:
 
         Returns:
             A data frame, indexed by metric, with `before`, `after`, their `difference`, the `low` and `high` ends of
-            its interval, and the `verdict`. Where there is none, `note` says why. Example:
+            its interval, and the `verdict`. With two to four seeds, these ends are the seeds' lowest and highest
+            difference. Where there is no verdict, `note` says why. Example:
             `fl.difference(plain, protected).table().loc["accuracy", "verdict"]`.
         """
         import pandas as pd
 
         if formatted:
-            return pd.DataFrame(self._cells(self.effects), columns=HEADERS)
+            return pd.DataFrame(self._cells(self.effects), columns=self._headers)
         verdicts = self.verdicts
         rows = [
             (name, e.before, e.after, e.difference, e.low, e.high, verdicts[name], self.withheld.get(name, ""))
@@ -81,7 +82,7 @@ class Difference:
         return pd.DataFrame(rows, columns=COLUMNS).set_index("metric")
 
     def __repr__(self) -> str:
-        rows = [HEADERS, *self._cells(self._printed)] if self.effects else []
+        rows = [self._headers, *self._cells(self._printed)] if self.effects else []
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
         lines = []
         for label, *numbers, verdict in rows:
@@ -93,7 +94,13 @@ class Difference:
     def _repr_html_(self) -> str:
         above = [tag("p", text) for text in self._heading()]
         below = tag("p", tag("small", " ".join(self._footnotes())))
-        return str(tag("div", *above, html_table(HEADERS, self._cells(self._printed)), below, style="max-width:52rem"))
+        table = html_table(self._headers, self._cells(self._printed))
+        return str(tag("div", *above, table, below, style="max-width:52rem"))
+
+    @property
+    def _headers(self) -> tuple[str, ...]:
+        spread = "By seed" if 1 < self.seeds < SEEDS_FOR_INTERVAL else "95% interval"
+        return "Metric", "Before", "After", "Difference", spread, "Verdict"
 
     def _heading(self) -> list[str]:
         changes = [f"Changed {path}: {old} → {new}" for path, (old, new) in self.changes.items()]
@@ -110,7 +117,7 @@ class Difference:
         first, second = (_span(rounds) for rounds in zip(*self.rounds, strict=True))
         when = f"after round {first}" if first == second else f"after round {first} and after round {second}"
         if self.seeds == 1:
-            basis = f"Compared {when}. This rests on one seed; to confirm it, train both with seeds=5."
+            basis = f"Compared {when}. The intervals cover only the choice of held-out samples. {ONE_SEED}"
         else:
             basis = f"Compared {when}, as means over {self.seeds} paired seeds. These share one test set."
         terms = [f"per {each.unit}, δ = {each.delta or 0:.2g}{each.qualification}" for each in self.guarantees if each]
@@ -142,15 +149,15 @@ def _texts(effect: Effect) -> tuple[str, ...]:
     metric = effect.metric
     sizes = [abs(value) for value in (effect.before, effect.after) if 0 < abs(value) < math.inf]
     decimals = 6 if metric.unit else 3 - math.floor(math.log10(max(sizes, default=1)))
-    changes = effect.difference, effect.low, effect.high
-    difference, low, high = (metric.format(round(change, decimals), change=True) for change in changes)
+    changes = effect.difference, effect.low, effect.high, *effect.by_seed
+    difference, low, high, *by_seed = (metric.format(round(change, decimals), change=True) for change in changes)
     if effect.direction and not any(digit in "123456789" for digit in (low if effect.direction > 0 else high)):
         low, high = (">0", high) if effect.direction > 0 else (low, "<0")  # an end that is rounded to zero
-    interval = f"{low} to {high}"
+    interval = ", ".join(by_seed) or f"{low} to {high}"
     if math.isnan(effect.margin):
         interval = "–"
     elif effect.is_exact:
-        interval = "exact"
+        interval = "same for all" if by_seed else "exact"
     label = metric.title.replace(", absolute", "")
     return label, metric.format(effect.before), metric.format(effect.after), difference, interval
 

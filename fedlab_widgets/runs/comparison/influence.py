@@ -51,14 +51,12 @@ class Influence(NamedTuple):
         return self._replace(keys=self.keys + 2**60)
 
 
-def paired_error(pairs: Sequence[tuple[Influence, Influence]]) -> float:
-    """The standard error of the mean difference of some pairs, such as one for each seed on the same test set."""
-    weights = [sign / len(pairs) for _ in pairs for sign in (-1, 1)]
-    each = [side for pair in pairs for side in pair]
-    difference = _combined(each, weights)
+def paired_error(before: Influence, after: Influence) -> float:
+    """The standard error of their difference."""
+    difference = _combined([before, after], [-1, 1])
     _, positions = np.unique(difference.keys, return_inverse=True)
     by_sample = np.bincount(positions, difference.terms)
-    samples = min(side.samples for side in each)
+    samples = min(before.samples, after.samples)
     # The terms are centred, but if nothing differs, the mean difference is itself part of the variance.
     variance = by_sample @ by_sample + difference.value**2 / samples
     return math.sqrt(variance + difference.is_fraction * ADDED_CHANGES / samples**2)

@@ -13,17 +13,16 @@ from ...core.events import Evaluated
 from ...disparity.gap_metrics import OVERALL, stem
 from ...disparity.gap_sources import GapSource
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
-from ..report.run_metrics import HELD_OUT_BALANCED, TEST_BALANCED, TOTALS, Metric, describe
+from ..report.run_metrics import HELD_OUT_BALANCED, TOTALS, Metric, describe
 from ..store.lineage import branchings
 from .honest_clients import on_honest_clients
 from .influence import Influence, client_influences, influence, paired_error
 from .record import Curve, Record
-from .rule import RECENT, Effect, of_single_runs, of_totals, shows_variation, with_sign_test
+from .rule import Effect, over_samples
 from .same_samples import mismatch_of_test_sets, same_clients
 from .sampling_error import OF_GROUPS, client_scores, sampling_error
 
-TEST_GAPS = {name for name, gap in OVERALL.items() if gap.on_test_set}
-ON_GAP_SAMPLES = (*OVERALL.keys() - TEST_GAPS, *OF_GROUPS, HELD_OUT_BALANCED)
+ON_GAP_SAMPLES = (*(name for name, gap in OVERALL.items() if not gap.on_test_set), *OF_GROUPS, HELD_OUT_BALANCED)
 ROUNDING = 1e-4  # the relative difference up to which two runs' losses are those of the same model
 
 
@@ -62,7 +61,6 @@ class Pair:
             last = max((number for number in common if round is None or number <= round), default=0)
             self.rounds = last, last
         self.before, self.after = on_honest_clients(before, after, self.rounds)
-        self._influences: dict[str, tuple[Influence, Influence] | None] = {}
 
     @cached_property
     def test_mismatch(self) -> str:
@@ -93,55 +91,35 @@ class Pair:
         values = self.values(name)
         return any(map(math.isfinite, values)) and by(not math.isnan(value) for value in values)
 
-    def shows_variation(self, name: str) -> bool:
-        """Whether there are enough earlier evaluations of a metric to estimate its variation between rounds."""
-        return shows_variation(*self._series(name))
-
     def effect(self, metric: Metric) -> Effect:
-        """A metric's difference, with the interval for single runs."""
+        """A metric's difference, with the interval that the choice of held-out samples gives it. Costs are exact."""
         name = metric.name
         first, second = self.values(name)
         if not self.measured(name, all):
-            return Effect(metric, first, second, math.nan)
-        if name == "epsilon" or (self.scores_same_model(name) and math.isclose(first, second, rel_tol=ROUNDING)):
-            return Effect(metric, first, second, 0.0)
-        if name in TOTALS:
-            return of_totals(metric, *self._series(name))
-        return of_single_runs(metric, *self._series(name), self.error(metric))
+            return Effect(metric, first, second)
+        is_same = self._scores_same_model(name) and math.isclose(first, second, rel_tol=ROUNDING)
+        return over_samples(metric, first, second, 0.0 if is_same or name in TOTALS else self.error(metric))
 
     def error(self, metric: Metric) -> float:
         """The sampling error of a difference. Without each sample's result, the runs' errors count as independent."""
         if influences := self.influences(metric.name):
-            return self.widening * paired_error([influences])
+            return self.widening * paired_error(*influences)
         sides = zip((self.before, self.after), self.rounds, strict=True)
         return math.hypot(*(sampling_error(record, metric, round) for record, round in sides))
 
     def influences(self, name: str) -> tuple[Influence, Influence] | None:
         """What each sample adds to a metric in the two runs, if both have recorded that."""
-        if name not in self._influences:
-            first = influence(self.before, name, self.rounds[0])
-            second = first and influence(self.after, name, self.rounds[1])
-            if second and stem(name) in (*ON_GAP_SAMPLES, *ACROSS_CLIENTS):
-                has_same_samples = self.has_same_clients if name in ACROSS_CLIENTS else self.has_same_gap_samples
-                second = second if has_same_samples else second.on_other_samples()
-            self._influences[name] = (first, second) if first and second else None
-        return self._influences[name]
+        first = influence(self.before, name, self.rounds[0])
+        second = first and influence(self.after, name, self.rounds[1])
+        if second and stem(name) in (*ON_GAP_SAMPLES, *ACROSS_CLIENTS):
+            has_same_samples = self.has_same_clients if name in ACROSS_CLIENTS else self.has_same_gap_samples
+            second = second if has_same_samples else second.on_other_samples()
+        return (first, second) if first and second else None
 
     @property
     def widening(self) -> float:
         """The factor on an error from single samples, if an ID has several and a run has not recorded which."""
         return math.sqrt(max(1 if run.knows_persons else run.start.samples_per_id for run in (self.before, self.after)))
-
-    def is_scored_alike_by_all_seeds(self, name: str) -> bool:
-        """Whether a metric is measured on samples that no seed changes: the test set, or the user's validation set."""
-        record = self.after
-        has_own_validation = record.start.settings.get("own_validation", False)
-        if name in ACROSS_CLIENTS:
-            return has_own_validation
-        if stem(name) in ON_GAP_SAMPLES:
-            return has_own_validation or all(event.gap_source == GapSource.TEST for event in self.evaluations)
-        on_test_set = (*record.directions, "accuracy", "loss", "attack_success", TEST_BALANCED)
-        return (name in on_test_set or stem(name) in TEST_GAPS) and record.start.test_rows > 0
 
     def client_effects(self) -> dict[int, Effect]:
         """By ID, each client's change in the primary metric; none unless they are the same clients.
@@ -154,24 +132,20 @@ class Pair:
         metric = describe(self.after.metric.name, self.after.metric)
         first, second = client_scores(self.before, self.rounds[0]), client_scores(self.after, self.rounds[1])
         clients = [client for client in first if client in second]
-        samples = {client["client"]: client.get("held_out") or 1 for client in self.after.start.clients}
         has_samples = self.rounds == (self.before.round_of_samples, self.after.round_of_samples)
         before, after = (client_influences(record) if has_samples else {} for record in (self.before, self.after))
         effects = {}
         for client in clients:
-            series = _aligned(self.before.client_curves[client], self.after.client_curves[client], self.rounds)
             error = math.hypot(first[client][1], second[client][1])
             if client in before and client in after:
-                error = self.widening * paired_error([(before[client], after[client])])
-            effects[client] = of_single_runs(metric, *series, error, comparisons=len(clients))
-            if self.after.metric.is_class_accuracy:
-                effects[client] = with_sign_test(effects[client], samples[client], len(clients))
+                error = self.widening * paired_error(before[client], after[client])
+            effects[client] = over_samples(metric, first[client][0], second[client][0], error, len(clients))
         return effects
 
-    def scores_same_model(self, name: str) -> bool:
+    def _scores_same_model(self, name: str) -> bool:
         """Whether a metric saw the same model in both runs, so that no other sample would tell them apart."""
         changes_predictions = self._differs_in_post_processing and not self.awaits_post_processing
-        return self._has_same_losses and (name == "loss" or not changes_predictions)
+        return math.isclose(*self.values("loss"), rel_tol=ROUNDING) and (name == "loss" or not changes_predictions)
 
     @property
     def awaits_post_processing(self) -> bool:
@@ -202,11 +176,6 @@ class Pair:
     def _differs_in_post_processing(self) -> bool:
         return self.before.post_processors != self.after.post_processors
 
-    @cached_property
-    def _has_same_losses(self) -> bool:
-        first, second = (values[-RECENT:] for values in self._series("loss"))
-        return len(first) == len(second) > 0 and bool(np.allclose(first, second, rtol=ROUNDING, atol=0))
-
     def curves(self, name: str) -> tuple[Curve, Curve]:
         """A metric of both runs, up to the compared rounds."""
         first, second = (
@@ -218,15 +187,3 @@ class Pair:
     def _rounds_of(self, name: str) -> tuple[int, int]:
         """Costs cover all rounds, because selecting a model needed them all."""
         return (self.before.last_round, self.after.last_round) if name in TOTALS and self._at_ends else self.rounds
-
-    def _series(self, name: str) -> tuple[list[float], list[float]]:
-        return _aligned(self.before.curve(name), self.after.curve(name), self._rounds_of(name))
-
-
-def _aligned(first: Curve, second: Curve, ends: tuple[int, int]) -> tuple[list[float], list[float]]:
-    """Two curves up to their compared rounds. If these are equal, only the rounds that both have."""
-    rounds = first.keys() & second.keys() if ends[0] == ends[1] else first.keys() | second.keys()
-    return (
-        [value for round, value in first.items() if round <= ends[0] and round in rounds],
-        [value for round, value in second.items() if round <= ends[1] and round in rounds],
-    )

@@ -39,7 +39,7 @@ def sampling_error(record: Record, metric: Metric, round: int) -> float:
 def _noise_error(record: Record, name: str, round: int) -> float:
     """The standard deviation that noisy counts add; NaN for a metric of such counts that has no margin."""
     has_noise = round in record.curve(record.metric.name + NOISE_MARGIN)
-    return record.curve(name + NOISE_MARGIN).get(round, math.nan if has_noise else 0.0) / quantile(math.inf)
+    return record.curve(name + NOISE_MARGIN).get(round, math.nan if has_noise else 0.0) / quantile()
 
 
 def _without_noise(record: Record, metric: Metric, round: int) -> float:
@@ -159,7 +159,7 @@ def _gap_error(record: Record, gap: GapMetric, round: int) -> float:
         value, slopes = gap.linearised(compared[0].rate, compared[-1].rate)
         error = math.hypot(slopes[0] * _rate_error(compared[0]), slopes[1] * _rate_error(compared[-1]))
         lead = value - reported if gap.is_ratio else reported - value
-        errors.append((lead <= quantile(math.inf) * error, error))
+        errors.append((lead <= quantile() * error, error))
     return max(errors)[1] if errors else math.nan
 
 

@@ -21,12 +21,12 @@ from ...core.language import translate
 from ...disparity.gap_limits import best_within
 from ...disparity.group_gaps import Rate, criterion_gaps, exact_limits, wilson
 from ...experiments.remedies import remedies
-from ..comparison.rule import RECENT, binomial_error, of_single_runs, quantile
+from ..comparison.rule import binomial_error, over_samples, quantile
 from ..store.run_folder import SPEC
 from ..store.run_list import _read, _settings, began
 from ..store.stored_run import StoredRun
 from .differences import settings
-from .predictions import favourable_of, honest_counts, recorded, reported_honest_counts
+from .predictions import favourable_of, reported_honest_counts
 from .run_metrics import OF_CLIENTS, describe
 
 GAPS = 60   # places along the lines of what is possible
@@ -233,7 +233,7 @@ def _taken(old: np.ndarray, new: np.ndarray, good: int) -> tuple[float, float] |
     before, after = (table[..., good].sum((0, 2)) for table in (old, new))
     shares = [_share(int(n.sum()), int(got.sum())) for got in (before, after)]
     (first, second), errors = zip(*map(_estimate, shares), strict=True)
-    fell = of_single_runs(describe("selection_rate"), [first], [second], math.hypot(*errors)).direction < 0
+    fell = over_samples(describe("selection_rate"), first, second, math.hypot(*errors)).direction < 0
     return (shares[0].value, shares[1].value) if (after < before)[n > 0].all() and fell else None
 
 
@@ -266,7 +266,7 @@ def _share(n: int, right: int) -> Read:
 def _estimate(read: Read) -> tuple[float, float]:
     """A value and its standard error, as fractions."""
     margin = max(read.high - read.value, read.value - read.low)
-    return read.value / 100, margin / 100 / quantile(math.inf)
+    return read.value / 100, margin / 100 / quantile()
 
 
 def _worst_client(table: np.ndarray) -> tuple[float, float]:
@@ -280,11 +280,9 @@ def _is_clear(metric: str, before: StoredRun | None, after: StoredRun,
     """Whether a metric clearly changed. `estimate` gives it, with its standard error, from an evaluation's counts."""
     if before is None:
         return False
-    first, second = (np.array([estimate(honest_counts(event) if metric in OF_CLIENTS else counts)
-                               for event, counts in [*recorded(run)][-RECENT - 1:]])
-                     for run in (before, after))
-    change = of_single_runs(describe(metric), first[:, 0], second[:, 0], math.hypot(first[-1, 1], second[-1, 1]))
-    return bool(change.direction)
+    counts = _honest if metric in OF_CLIENTS else _counts
+    (first, second), errors = zip(*(estimate(counts(run)) for run in (before, after)), strict=True)
+    return bool(over_samples(describe(metric), first, second, math.hypot(*errors)).direction)
 
 
 def _change_text(sentences: tuple[str, str, str], before: Read, after: Read, is_clear: bool) -> str:

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import accumulate
+from statistics import fmean
 from typing import Any
 
 from ...core.data.headline import Headline
@@ -203,6 +204,18 @@ def final_values(run: StoredRun) -> dict[str, float]:
     if (spent := guarantee(run)) and spent.epsilon is not None:
         values["epsilon"] = spent.epsilon
     return {name: value for name, value in values.items() if not math.isnan(value)}
+
+
+def mean_row(rows: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    """Each number's mean over the seeds that have it. A mean epsilon would not hold for every seed."""
+    found = {}
+    for name in dict.fromkeys(name for row in rows for name in row):
+        values = [row[name] for row in rows if row.get(name) is not None] or [None]
+        if values.count(values[0]) == len(values):
+            found[name] = values[0]
+        else:
+            found[name] = max(values) if name.endswith("epsilon") else fmean(values)
+    return found
 
 
 def in_order(names: Iterable[str], primary: str) -> list[str]:

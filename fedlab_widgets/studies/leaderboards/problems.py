@@ -34,7 +34,6 @@ class Challenge:
         cost: What is traded against the metric, if anything. Lower is better.
         tune: The candidates that every entry tries, by path.
         evaluations: The number of last rounds whose mean is a run's score.
-        samples: The number of test samples behind the metric; None if each seed holds out its own.
         attacks: By name, the attacks whose worst result counts.
         settings: By name, several settings whose mean counts, as changes to these rules. Each is tuned separately.
         personalised: Whether clients may be scored with their own models.
@@ -46,7 +45,6 @@ class Challenge:
     cost: Metric | None = None
     tune: Mapping[str, tuple[float, ...]] = field(default_factory=lambda: {"local.lr": RATES[1:]})
     evaluations: int = 5
-    samples: int | None = 10_000
     attacks: Mapping[str, Any] = field(default_factory=dict)
     settings: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     personalised: bool = False
@@ -90,7 +88,7 @@ CHALLENGES = {each.name: each for each in (
               "clients per round, 40 rounds of one epoch",
               Metric("mean_client", "Mean client accuracy", "%", True), tune={"local.lr": RATES[1:-1]},
               evaluations=3,   # each scores a model for every client
-              samples=None, personalised=True,
+              personalised=True,
               settings={"Label skew": {}, "Concept shift": {"name": "concept-shift", "tune": {"local.lr": RATES[2:]}}}),
     Challenge("attacks", "MNIST with Dirichlet label skew (α = 0.5), 2 of 10 clients malicious, 30 rounds of 5 steps",
               Metric("accuracy", "Test accuracy under the worst attack", "%", True),
@@ -103,7 +101,7 @@ CHALLENGES = {each.name: each for each in (
               cost=Metric("epsilon", "ε", "", False), tune={"local.lr": RATES[:-1], "privatise.clip": (0.1, 0.3, 1.0)}),
     Challenge("fairness", "Adult with 10 clients that differ by sex, 30 rounds of 10 steps",
               cost=Metric("parity_gap", "Demographic parity difference", "points", False),
-              tune={"local.lr": (*RATES[1:], 3.0)}, samples=16_281),
+              tune={"local.lr": (*RATES[1:], 3.0)}),
 )}
 
 

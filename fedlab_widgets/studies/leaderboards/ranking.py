@@ -49,11 +49,11 @@ def is_constant(challenge: Challenge, row: Row) -> bool:
     return is_no_better(effect)
 
 
-def effect_of(challenge: Challenge, metric: Metric, row: Row, reference: Row) -> Effect:
+def effect_of(metric: Metric, row: Row, reference: Row) -> Effect:
     """How a row differs from another, on the seeds that both have."""
     shared = min(row.seeds, reference.seeds)
     before, after = (values_of(each, metric.name)[:shared] for each in (reference, row))
-    return over_seeds(metric, before, after, samples=None if metric == challenge.cost else challenge.samples)
+    return over_seeds(metric, before, after)
 
 
 def standings(challenge: Challenge, rows: Mapping[str, Row]) -> list[Standing]:
@@ -65,7 +65,7 @@ def standings(challenge: Challenge, rows: Mapping[str, Row]) -> list[Standing]:
     last = [name for name, row in eligible.items() if has_failed(row) or is_constant(challenge, row)]
     order = _order(challenge, {name: row for name, row in eligible.items() if name not in last})
     effects = {
-        (name, other): [effect_of(challenge, metric, rows[name], rows[other]) for metric in challenge.metrics]
+        (name, other): [effect_of(metric, rows[name], rows[other]) for metric in challenge.metrics]
         for name, other in itertools.permutations(order, 2)
     }
     wins = {pair for pair, own in effects.items() if _is_win(own)}

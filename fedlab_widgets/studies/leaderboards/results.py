@@ -119,7 +119,7 @@ class Leaderboard:
                "model after post-processing.")
         yield (f"Mean ± standard deviation over {STORED_SEEDS} seeds, after tuning on validation samples with a "
                "separate seed.")
-        yield "Two rows are tied if the paired 95% interval of their difference includes zero or is negligible."
+        yield "Two rows are tied unless one is clearly better, by the rule of fl.difference."
         if self.challenge.cost:
             yield ("The rows are numbered by falling cost, not by merit. A row is on the frontier unless another is "
                    "clearly better in one column and shown to be no worse in the other.")
@@ -149,7 +149,7 @@ class Leaderboard:
         """The ranked rows that no other beats in one column."""
         rows = {name: row for name, row in self.rows.items() if not row.marks and not has_failed(row)}
         for name, row in rows.items():
-            if all(effect_of(self.challenge, metric, row, other).verdict != "worse" for other in rows.values()):
+            if all(effect_of(metric, row, other).verdict != "worse" for other in rows.values()):
                 yield name
 
     def __repr__(self) -> str:

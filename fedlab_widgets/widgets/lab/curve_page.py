@@ -13,6 +13,7 @@ from ...experiments.experiment import Experiment
 from ...experiments.labels import capitalised
 from ...experiments.paths import within
 from ...runs.comparison.contrast import Contrast
+from ...runs.comparison.rule import SEEDS_FOR_INTERVAL
 from ...runs.notices import Notices
 from ...runs.report.client_results import ClientResults
 from ...runs.report.primary_metric import PrimaryMetric
@@ -115,6 +116,8 @@ def sentence_state(axis: Axis, curves: Sequence[Curve], settings: Sequence[Exper
     against = translate("Against “{name}”, over {n} seeds [95% CI]:", name=name, n=len(seeds))
     if len(seeds) == 1:
         against = translate("Against “{name}”, on one seed:", name=name)
+    elif len(seeds) < SEEDS_FOR_INTERVAL:
+        against = translate("Against “{name}”, over {n} seeds [their range]:", name=name, n=len(seeds))
     return {"heading": heading, "against": against, "clauses": clauses, "notes": [*reasons, *notes]}
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from ...runs.comparison.contrast import Contrast, few_evaluations_note
+from ...runs.comparison.contrast import Contrast
 from ...runs.comparison.pair import Pair
 from ...runs.comparison.record import Record
 from ...runs.comparison.rule import Effect
 from ...runs.report.client_results import ClientResults
-from ...runs.report.run_metrics import BYTE_COLUMNS, DISPARITIES, TOTALS
+from ...runs.report.run_metrics import BYTE_COLUMNS, DISPARITIES
 from .sentence import sentence
 
 
@@ -43,9 +43,6 @@ class Findings:
                 effects = {client: effect for client, effect in effects.items() if effect.gain < 0}
             arrows["metric"] = _arrows(effects)
         sentences = {criterion: sentence(difference, self._after.record, criterion) for criterion in criteria}
-        for each in sentences.values():
-            if any(clause.is_finding and _rests_on_few_rounds(pair, clause.metric) for clause in each.clauses):
-                each.reasons.append(few_evaluations_note())
         return {"rounds": pair.rounds, "plot": _plot(difference.leading), "sentences": sentences, "arrows": arrows}
 
 
@@ -57,10 +54,6 @@ def _plot(leading: Iterable[str]) -> str:
     if metric in DISPARITIES:
         return "rates"
     return "clients" if metric == "worst_client" else "convergence"
-
-
-def _rests_on_few_rounds(pair: Pair, name: str) -> bool:
-    return name not in TOTALS and pair.measured(name, all) and not pair.shows_variation(name)
 
 
 def _arrows(effects: Mapping[int, Effect]) -> list[tuple[int, float, bool]]:

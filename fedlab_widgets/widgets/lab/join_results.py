@@ -8,7 +8,7 @@ from typing import NamedTuple
 from ...disparity.group_gaps import Rate, wilson
 from ...runs.comparison.pair import Pair
 from ...runs.comparison.record import Record
-from ...runs.comparison.rule import Effect, of_single_runs, quantile, with_sign_test
+from ...runs.comparison.rule import Effect, over_samples, quantile
 from ...runs.comparison.sampling_error import client_scores, error_on_test_set, is_fraction
 from ...runs.report.run_metrics import describe
 
@@ -82,27 +82,14 @@ def _effect_on_test_set(outcomes: Outcomes, client: int) -> Effect:
     record = outcomes.federated.record
     alone = outcomes.alone.on_test_set[client]
     federated = outcomes.federated.on_test_set[client]
-    clients = len(record.start.clients)
-
-    # A global model's earlier evaluations show how much it varies between rounds. A client's own model has none.
-    curve = record.curve(record.metric.name)
-    series = [value for round, value in curve.items() if round <= record.reported_round]
-    if series[-1:] != [federated]:
-        series = [federated]
-
-    effect = of_single_runs(
-        describe(record.metric.name, record.metric),
-        before=[alone] * len(series),
-        after=series,
-        error=math.hypot(error_on_test_set(record, alone), error_on_test_set(record, federated)),
-        comparisons=clients,
-    )
-    return with_sign_test(effect, record.start.test_rows, clients) if record.metric.is_class_accuracy else effect
+    error = math.hypot(error_on_test_set(record, alone), error_on_test_set(record, federated))
+    metric = describe(record.metric.name, record.metric)
+    return over_samples(metric, alone, federated, error, len(record.start.clients))
 
 
 def _score(record: Record, value: float, error: float, samples: int) -> Score:
     metric = record.metric
-    margin = quantile(math.inf) * error
+    margin = quantile() * error
     low, high = value - margin, value + margin
     if metric.is_class_accuracy:  # the interval that the stage shows
         low, high = wilson(Rate("", samples, round(value * samples), 1 / record.start.samples_per_id))

@@ -131,7 +131,8 @@ def _with_total_bytes(difference: Difference) -> Difference:
         describe("megabytes"),
         upload.before + download.before,
         upload.after + download.after,
-        upload.margin + download.margin,
+        upload.low + download.low,
+        upload.high + download.high,
     )
     effects = {name: effect for name, effect in difference.effects.items() if name not in DIRECTIONS}
     leading = tuple("megabytes" if name in DIRECTIONS else name for name in difference.leading)

@@ -11,7 +11,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, Stopped
 from fedlab_widgets.core.language import speaking
 from fedlab_widgets.core.spec.guarantee import SIDE_CHANNEL, Caveat, Guarantee
-from fedlab_widgets.runs.comparison.contrast import Contrast, few_evaluations_note
+from fedlab_widgets.runs.comparison.contrast import Contrast
 from fedlab_widgets.runs.comparison.record import Record
 from fedlab_widgets.runs.comparison.rule import Effect
 from fedlab_widgets.runs.report.client_results import ClientResults
@@ -52,7 +52,7 @@ def compared(records, before, after):
 
 def with_effects(record, effects, **fields):
     """A difference with these (before, after, margin) by metric."""
-    effects = {name: Effect(describe(name), *values) for name, values in effects.items()}
+    effects = {name: Effect.with_margin(describe(name), *values) for name, values in effects.items()}
     return replace(Contrast([record], [record]).at(), effects=effects, findings=(), **fields)
 
 
@@ -217,9 +217,3 @@ def test_a_page_holds_a_bounded_number_of_comparisons_and_those_that_it_opens_wi
     assert [[each["rounds"][1] for each in pair] for run in found for pair in run.values()] == [[1, 4, 8]] * 7
     assert all(0 in run for run in found[1:])
     json.dumps(found, allow_nan=False)
-
-
-def test_a_finding_from_few_evaluations_is_qualified(records):
-    findings = Findings(side(records["plain"]), side(records["untrained"]))
-    reasons = [findings.at(round, ["parity"])["sentences"]["parity"].reasons for round in (4, 5)]
-    assert reasons == [[few_evaluations_note()], []]
