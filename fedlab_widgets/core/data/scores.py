@@ -22,10 +22,14 @@ TARGET_FIRST = {"y_true", "y", "y1", "labels_true", "labels", "label", "target",
 
 
 class Scores:
-    """The metrics of one set of samples: a client's, a group's or the test set."""
+    """The metrics of one set of samples: a client's, a group's or the test set.
 
-    def __init__(self, metrics: Sequence[Metric], data: Data):
+    With `class_weights`, the loss is the weighted mean over the whole set, and is added as `weighted_loss` gives it.
+    """
+
+    def __init__(self, metrics: Sequence[Metric], data: Data, class_weights: Tensor | None = None):
         self.metrics, self.data = metrics, data
+        self._class_weights, self._weight = class_weights, 0.0
         self._per_image = data.kind == "segmentation" and any(metric.per_image for metric in metrics)
         self._overlaps: dict[str, list[float]] = {"f1": [], "jaccard": []}   # of each image
         self._probabilities = data.probabilities or bool(data.activation)
@@ -44,9 +48,15 @@ class Scores:
         scores._items, scores._correct = table.sum(), table.trace()
         return scores._value(metric)
 
+    @property
+    def summed_loss(self) -> float:
+        """The loss of the whole set, times its number of samples."""
+        return self.loss * self.samples / self._weight if self._weight else self.loss
+
     def add(self, outputs: Tensor, y: Tensor, loss: float = 0.0, offsets: Tensor | None = None) -> None:
         """Add a batch with its summed loss. `offsets` [B, classes] shift the decision thresholds."""
         self.samples, self.loss = self.samples + int(self._count(y)), self.loss + loss
+        self._weight += _total_weight(self._class_weights, y)
         if self.data.target_std:
             outputs, y = (unscaled(t.cpu(), self.data.target_mean, self.data.target_std) for t in (outputs, y))
         if not all(metric.streams for metric in self.metrics):
@@ -183,7 +193,7 @@ class Scores:
 
     def _value(self, metric: Metric) -> float:
         if metric.key == "loss":
-            return self.loss / self.samples
+            return self.summed_loss / self.samples
         if metric.key == "perplexity":
             return math.exp(min(self.loss / self.samples, 700))
         if metric.per_image and self._per_image:
@@ -292,6 +302,21 @@ class Scores:
         counted = y != self.data.ignore_index if y.dim() == 1 else slice(None)
         y = y if positive is None else (y == positive).long()
         return y[counted].numpy(), predicted[counted].numpy()
+
+
+def weighted_loss(summed: float, y: Tensor, class_weights: Tensor | None) -> float:
+    """Undo the division by a batch's own weights in its summed loss, so that batches add up to their union."""
+    if class_weights is None or y.is_floating_point():   # PyTorch takes a plain mean over class probabilities
+        return summed
+    weight = _total_weight(class_weights, y)
+    return summed * weight / len(y) if weight else 0.0
+
+
+def _total_weight(class_weights: Tensor | None, y: Tensor) -> float:
+    if class_weights is None or y.is_floating_point():
+        return 0.0
+    classes = y[(y >= 0) & (y < len(class_weights))]   # the others are ignored
+    return float(class_weights[classes.cpu().long()].sum())
 
 
 def unscaled(values: Tensor, mean: Sequence[float], std: Sequence[float]) -> Tensor:

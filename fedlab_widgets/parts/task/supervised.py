@@ -260,6 +260,15 @@ class Supervised(Classification):
         summed = getattr(self.functions.loss, "reduction", None) == "sum"
         return widened(self.batch_loss(outputs, y, data)) * (1 if summed else len(y))
 
+    @property
+    def _averaging_weights(self) -> Tensor | None:
+        loss = self.functions.loss
+        if self._overrides_loss or type(loss) not in (nn.CrossEntropyLoss, nn.NLLLoss):
+            return None
+        if loss.weight is None or loss.reduction != "mean":
+            return None
+        return loss.weight.detach().cpu().double() * (torch.arange(len(loss.weight)) != loss.ignore_index)
+
     def additive_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
         return self.summed_loss(outputs, y, data) if self._own_loss else self.loss(self.prediction(outputs), y).sum()
 

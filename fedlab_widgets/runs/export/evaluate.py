@@ -10,7 +10,7 @@ from torch import Tensor
 
 from ...core.data.client_data import Data
 from ...core.data.model_io import call
-from ...core.data.scores import Scores
+from ...core.data.scores import Scores, weighted_loss
 from ...core.errors import BadInput
 from ...core.identifiers import matcher
 from ...core.random.rng import seeded
@@ -32,7 +32,8 @@ def evaluate(model: FinalModel, world: World, x: Any, y: Any, group: Any) -> dic
     targets = _targets(y, data, model.classes)
     given = new_samples(model, x)
     offsets = sample_offsets(model, given, group, len(targets))
-    scores = Scores(recorded_metrics(world), data)
+    weights = task._averaging_weights
+    scores = Scores(recorded_metrics(world), data, weights)
     samples = 0
     with seeded(0):
         for inputs, twice in input_batches(model, given):
@@ -44,10 +45,11 @@ def evaluate(model: FinalModel, world: World, x: Any, y: Any, group: Any) -> dic
             if samples > len(targets):  # only counted, for the error below
                 continue
             loss = task.summed_loss(outputs, targets[rows.repeat(2) if twice else rows], data) / (1 + twice)
-            scores.add(prediction[:size], targets[rows], float(loss), None if offsets is None else offsets[rows])
+            weighted = weighted_loss(float(loss), targets[rows], weights)
+            scores.add(prediction[:size], targets[rows], weighted, None if offsets is None else offsets[rows])
     if samples != len(targets):
         raise BadInput(f"y has {len(targets):,} values for {samples:,} samples; pass one for each sample")
-    return scores.values() | {"loss": scores.loss / scores.samples}
+    return scores.values() | {"loss": scores.summed_loss / scores.samples}
 
 
 def _as_numbers(y: Any, schema: table_schema.Schema) -> Any:

@@ -120,6 +120,10 @@ class NamedDataset(Classification):
             return self._scorer(data).summed_loss(outputs, y, data)
         return super().summed_loss(outputs, y, data)
 
+    @property
+    def _averaging_weights(self) -> Tensor | None:
+        return self._scorer()._averaging_weights if self._has_own_loss else None
+
     def additive_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
         if self._has_own_loss:
             return self._scorer(data).additive_loss(outputs, y, data)
