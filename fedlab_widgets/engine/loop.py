@@ -124,6 +124,8 @@ class _Loop:
         yield from self.background.finish(state)
         event = Stopped(number, "stopped")
         if keeps_state:
+            if evaluated := self.evaluator.skipped_evaluation():
+                yield evaluated, None
             event = self.evaluator.with_final_tests(event)
         yield event, state
 

@@ -98,6 +98,17 @@ def test_a_run_reports_its_interval_and_keeps_it_when_it_continues(costly, tmp_p
     assert evaluated(run.resume(rounds=17, progress=False)) == [1, 8, 10, 16, 17]
 
 
+def test_a_stopped_run_reports_the_model_that_it_has(costly, tmp_path):
+    run = fl.run(standard(), tmp_path / "run", progress=False, on_round=lambda result: result.round == 5)
+    held_out = run.predict()
+    assert run.reported["round"] == 5
+    assert run.reported["accuracy"] == pytest.approx((held_out.predictions == held_out.targets).mean())
+    assert evaluated(run.resume(progress=False, stop=lambda: True)) == [1, 5]
+    resumed = fl.open_run(run.path).resume(progress=False)
+    whole = fl.run(standard(), tmp_path / "whole", progress=False)
+    assert evaluated(resumed) == [1, 5, 8, 10] and torch.equal(resumed.tensor("model"), whole.tensor("model"))
+
+
 @pytest.mark.slow
 def test_a_sweep_reuses_runs_with_more_evaluations_but_not_with_fewer(costly, tmp_path, refused):
     def swept(name, every):

@@ -121,6 +121,20 @@ class Evaluator:
         """Each held-out sample's result under the reported model, unless that was selected before a resume."""
         return self._samples_of_best if self._monitor.selected_round else self._sample_results()
 
+    def skipped_evaluation(self) -> Evaluated | None:
+        """The metrics of a run that the user has stopped in a round that the automatic interval leaves out."""
+        driver = self._driver
+        plan, number = driver.plan, driver.state.round
+        is_automatic = plan.evaluation_interval > plan.experiment.evaluate.every
+        if not (is_automatic and number) or plan.read_after(number) or number in self.schedule.tested:
+            return None
+        # As below, the checkpoint must survive whatever ends this.
+        with suppress(Interrupted, RuntimeError), driver.seeded("evaluation", number), determinism(plan):
+            tables = driver.backend.measure(driver.state, test_each=True)
+            self.schedule.tested.add(number)
+            return readings(plan.experiment, tables, number)
+        return None
+
     def with_final_tests(self, stopped: Stopped) -> Stopped:
         """The event of a run that the user has stopped, with the test results that were left for its last round."""
         driver = self._driver
