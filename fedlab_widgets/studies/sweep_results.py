@@ -312,7 +312,8 @@ class Sweep(MemberHints):
     def _rival_axis(self) -> int | None:
         """The position of the axis whose values compete: the methods, or else the parts that make up one."""
         slots = [METHOD, *METHOD_SLOTS, "local.correct"]
-        if self.private or "epsilon" not in self.data:   # training without privacy is no rival of DP-SGD
+        has_privacy = "epsilon" in self.data and self.data.epsilon.notna().any()
+        if self.private or not has_privacy:   # training without privacy is no rival of DP-SGD
             slots.append("local")
         return next(([*self.axes].index(slot) for slot in slots if len(self.axes.get(slot, ())) > 1), None)
 

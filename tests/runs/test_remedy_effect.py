@@ -61,15 +61,11 @@ def test_a_gap_that_closes_by_taking_from_all_is_said():
                         "But the selection rate fell in every group: 11.0% overall instead of 40.0%."]
 
 
-@pytest.mark.parametrize(("swing", "is_clear"), [(0, True), (150, False)])
-def test_a_change_within_the_variation_between_rounds_could_be_chance(folder, monkeypatch, swing, is_clear):
+@pytest.mark.parametrize(("selected", "is_clear"), [(500, True), (580, False)])
+def test_a_change_within_sampling_error_could_be_chance(folder, monkeypatch, selected, is_clear):
     run, before = fl.open_run(folder / "remedy"), fl.open_run(folder / "plain")
-
-    def recorded(which):
-        selected = [500 + swing * (-1) ** i for i in range(8)] + [500] if which is run else [600] * 9
-        return [(None, np.array([[[[1000 - k, 0], [0, k]] for k in (300, each)]])) for each in selected]
-
-    monkeypatch.setattr(remedy_effect, "recorded", recorded)
+    monkeypatch.setattr(remedy_effect, "_counts", lambda which: np.array(
+        [[[[1000 - k, 0], [0, k]] for k in (300, selected if which is run else 600)]]))
     found = effect(run, before)
     assert found.clear == (is_clear, False) and ("chance" in found.sentences[0]) != is_clear
 
@@ -133,7 +129,6 @@ def test_a_tiny_group_counts_in_the_gap_and_widens_its_interval(folder, monkeypa
     monkeypatch.setattr(fl.Run, "events", [start])
     monkeypatch.setattr(remedy_effect, "_counts", lambda which: np.array(
         [[[[1000 - k, 0], [0, k]] for k in (300, 320 if which is run else 600)] + [[[0, 0], [0, 1]]]]))
-    monkeypatch.setattr(remedy_effect, "recorded", lambda which: [(None, remedy_effect._counts(which))])
     found = effect(run, before)
     assert (found.before.across.value, found.after.across.value) == pytest.approx((70, 70))
     assert found.before.across.low > 25 and found.after.across.low == 0 and not found.clear[0]

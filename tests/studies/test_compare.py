@@ -45,8 +45,7 @@ def test_a_gap_that_reverses_changes_its_sign(runs):
 def test_epsilon_comes_with_its_delta_and_unit(runs):
     figure, spent = fl.compare(runs, "epsilon"), runs["private"].history.epsilon
     assert figure.data["mean"].tolist() == spent.tolist() and set(figure.data.run) == {"private"}
-    note = figure.figure.layout.annotations[-1].text.replace("<br>", " ")
-    assert "per client, δ = 1e-05 (central DP). No finite ε: b; a." in note
+    assert "per client, δ = 1e-05 (central DP). No finite ε: b; a." in figure.caption
     folder = runs["a"].path.parent
     assert f"<td>no DP</td><td>ε = {spent.iloc[-1]:.3g}, δ = 1e-05 per client" in Ticked(find(folder)).html()
     assert [row["epsilon"] for row in RunsTable(folder).table["rows"]] == [f"{spent.iloc[-1]:.3g}", "–", "–"]

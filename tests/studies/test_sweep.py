@@ -171,10 +171,6 @@ def drawn(figure):
     return {(a.x, a.y): a.text for a in figure.figure.layout.annotations if a.xref != "paper"}
 
 
-def caption(figure):
-    return figure.figure.layout.annotations[-1].text.replace("<br>", " ")
-
-
 def test_the_map_holds_mean_deviation_and_the_worst_of_each_column():
     picture = results().figure()
     said = drawn(picture)
@@ -184,13 +180,13 @@ def test_the_map_holds_mean_deviation_and_the_worst_of_each_column():
     # Of shares: 0.85 is best, 0.2 is worst and 0.65 behind; 0.6 is 0.25 / 0.65 of the way.
     assert picture.figure.data[0].z[1] == pytest.approx([1, 0.25 / 0.65])
     assert ("Test accuracy (%) after 2 rounds: mean ± standard deviation over 2 seeds. Strong colour is low"
-            in caption(picture))
+            in picture.caption)
 
 
 def test_where_low_is_good_the_worst_is_the_highest():
     picture = results().figure(good="low")
     assert drawn(picture)[0, 2.25] == "<b>85.0</b>" and picture.figure.data[0].z[0][0] == 1
-    assert "colour is high" in caption(picture)
+    assert "colour is high" in picture.caption
 
 
 def test_a_map_of_like_numbers_does_not_look_broken():
@@ -200,7 +196,7 @@ def test_a_map_of_like_numbers_does_not_look_broken():
 
 def test_losses_below_one_are_no_percentages():
     picture = results(RUNS.rename(columns={"accuracy": "loss"})).figure("loss")
-    assert drawn(picture)[0, 0] == "0.850<br>± 0.071" and "%" not in caption(picture) and "high" in caption(picture)
+    assert drawn(picture)[0, 0] == "0.850<br>± 0.071" and "%" not in picture.caption and "high" in picture.caption
 
 
 @pytest.mark.parametrize("how, said", [
@@ -304,8 +300,9 @@ def test_pdflatex_prints_any_name_as_it_is(tmp_path):
 @pytest.mark.slow
 def test_a_summary_names_the_best_rows(tmp_path):
     base = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=2), rounds=1)
-    found = fl.sweep(base, {"local.lr": [1e-4, 0.3], "local.batch": [32, 64]}, seeds=1, out=tmp_path, progress=False)
-    assert {row for row, batch in found.summary().winners if batch == "32"} == {"0.3"}
+    axes = {"encode": {"sparse": fl.TopK(0.002), "dense": fl.Float16()}, "local.batch": [32, 64]}
+    found = fl.sweep(base, axes, seeds=1, out=tmp_path, progress=False)
+    assert found.summary().winners == {("dense", "32"), ("dense", "64")}
     assert len(found.chart("accuracy", "curves").marks) == 4 and len(found.charts("accuracy", "curves")) == 2
 
 

@@ -101,7 +101,7 @@ def test_marks_from_before_and_during_training_reach_every_output(tmp_path, orde
         assert "pFedMe*" in text and "OwnLoop*" in text and "FedAvg*" not in text
     for text in (found.to_csv(), found.to_latex(), found.methods_text()):
         assert all(mark in text for mark in found.marks.values())
-    assert "0.3" in found.shared and found.shared in found.summary().caption
+    assert "0.3" in found.shared and found.shared not in found.summary().caption
 
 
 @pytest.mark.parametrize("changes, shown", [

@@ -179,7 +179,9 @@ def test_any_history_column_and_the_metrics_of_a_setting(tmp_path):
     found = sweep(tmp_path, axes={"method": [fl.FedAvg()], "partition": settings}, seeds=1, **TUNE)
     assert found.table(formatted=True).shape == (2, 5) and [*found.table().forgetting.notna()] == [False, True]
     assert found.describe("forgetting").higher_is_better is False and len(found.charts("forgetting", "curves")) == 1
-    for name, value in fl.Run(tmp_path / found.data.folder[1]).history.iloc[-1].dropna().drop("seconds").items():
+    history = fl.Run(tmp_path / found.data.folder[1]).history
+    expected = {**history.iloc[-1].dropna().drop("seconds"), **history[["bytes_up", "bytes_down"]].sum()}
+    for name, value in expected.items():
         assert found.table(name)["mean"][1] == value and found.charts(name, "curves")
 
 

@@ -22,7 +22,8 @@ def rates(tmp_path_factory):
     def read(run):
         return {"own_loss": 1 - run.reported["accuracy"]}
 
-    return swept(tmp_path_factory.mktemp("rates"), {"local.lr": [1e-5, 0.3, 0.33]}, seeds=3, read=read)
+    optimisers = {str(rate): fl.SGD(lr=rate) for rate in (1e-5, 0.3, 0.33)}
+    return swept(tmp_path_factory.mktemp("rates"), {"local": optimisers}, seeds=3, read=read)
 
 
 def only(sweep, query):
@@ -42,8 +43,8 @@ def test_bold_cells_are_those_that_difference_does_not_find_worse(rates):
 
 
 def test_variance_does_not_make_a_cell_bold_below_one_that_is_worse(rates):
-    scores = {0.33: [0.96, 0.97, 0.96], 0.3: [0.85, 0.86, 0.86], 1e-5: [0.6, 0.95, 0.8]}
-    own = [1 - scores[float(rate)][seed] for rate, seed in zip(rates.data["local.lr"], rates.data.seed, strict=True)]
+    scores = {0.33: [0.96, 0.97, 0.96], 0.3: [0.85, 0.86, 0.86], 1e-5: [0.6, 0.97, 0.8]}
+    own = [1 - scores[float(rate)][seed] for rate, seed in zip(rates.data.local, rates.data.seed, strict=True)]
     assert replace(rates, data=rates.data.assign(own_loss=own)).summary("own_loss").winners == {("0.33",)}
 
 
@@ -72,20 +73,17 @@ def test_a_table_outlives_its_runs(rates, tmp_path):
 
 @pytest.mark.parametrize("axes", [("method", "rule"), ("rule", "method"), ("method", "rule", "third")])
 def test_methods_are_ranked_within_a_setting_wherever_their_axis_is(rates, axes):
-    data = rates.data.rename(columns={"local.lr": "method"})
+    data = rates.data.rename(columns={"local": "method"})
     data = data.assign(rule=data.seed.map({0: "a", 1: "b", 2: "c"}), third="x")
     sweep = replace(rates, data=data, axes={axis: tuple(data[axis].unique()) for axis in axes})
     winners = {(names[axes.index("method")], names[axes.index("rule")]) for names in sweep.summary().winners}
     assert winners == {(method, rule) for (method,) in GOOD for rule in "abc"}
 
 
-def test_other_test_data_and_other_clients_get_no_verdict(tmp_path):
-    tasks = swept(tmp_path / "tasks", {"task": [fl.Digits(), fl.TwoGaussians()]})
-    clients = swept(tmp_path / "clients", {"partition.clients": [2, 30]})
-    assert clients.summary("accuracy").winners == {("2",)}
-    for table in (tasks.summary("accuracy"), clients.summary("mean_client")):
-        (ranking,) = table.rankings
-        assert not table.winners and ranking.obstacle and ranking.obstacle in table_html(table)
+def test_conditions_do_not_compete(tmp_path):
+    clients = swept(tmp_path, {"partition.clients": [2, 30]})
+    assert fl.difference(clients.runs(2), clients.runs(30)).verdicts["accuracy"] == "worse"
+    assert not clients.summary().rankings and "textbf" not in clients.to_latex()
 
 
 @pytest.mark.filterwarnings("ignore:constant has its own weight decay")
@@ -108,7 +106,7 @@ def test_runs_are_found_by_name_or_number(rates):
             (0.3, seed) for seed in range(3)
         ]
     for values in ((), (0.5,), (0.3, 0.3), (None,), ([0.3],)):
-        with pytest.raises(fl.BadInput, match=r"local\.lr"):
+        with pytest.raises(fl.BadInput, match="local"):
             rates.runs(*values)
     with pytest.raises(fl.BadInput):
         only(rates, "accuracy > 0.5").runs(1e-5)

@@ -117,7 +117,7 @@ def test_every_output_with_epsilon_has_the_caveat(tmp_path):
         "history": run.history.attrs, "clients": fl.client_epsilons(run).to_csv(),
         "command line": tables.words(run, run.history), "runs table": _gap_and_epsilon(run.path, 0),
         "page": gzip.decompress(base64.b64decode(re.search(r"H4sI[\w+/]+=*", page)[0])),
-        "compare": compared.figure.to_json(), "compare data": compared.data.to_csv(), "csv": sweep.to_csv(),
+        "compare": compared.caption, "compare data": compared.data.to_csv(), "csv": sweep.to_csv(),
         "latex": sweep.to_latex(), "table": sweep.table("epsilon").to_csv(), "sweep text": sweep.methods_text()}
     assert [name for name, output in outputs.items() if SIDE_CHANNEL not in str(output).replace("<br>", " ")] == []
     assert run.privacy_report()["update"].covered == "no"

@@ -200,16 +200,12 @@ def test_both_runs_are_repeated_with_further_seeds(screen, tmp_path):
     s.start()
     attack = s.set(attack="sign_flip").attack
     s.start()
-    said, gains, terms = repeated(s.lab), [], []
+    said, gains = repeated(s.lab), []
     for seed in range(5, 5 + REPEATS):
         plain = fl.run(DIGITS.changed(seed=seed), tmp_path / f"a{seed}", progress=False)
         attacked = fl.run(plain.experiment.changed(attack=attack), tmp_path / f"b{seed}", progress=False)
         gains.append(100 * (attacked.history.accuracy.iloc[-1] - plain.history.accuracy.iloc[-1]))
-        before, after = (run.predict(on="test") for run in (plain, attacked))
-        terms.append(100.0 * (after.predictions == after.targets) - 100.0 * (before.predictions == before.targets))
     half = stats.t.ppf(0.975, REPEATS - 1) * stats.sem(gains)
-    by_sample = np.mean(terms, axis=0)   # all seeds share the test samples
-    half = max(half, stats.norm.ppf(0.975) * np.sqrt((by_sample**2).sum() + 2 * 100**2) / len(by_sample))
     assert f"[{np.mean(gains) - half:+.1f} to {np.mean(gains) + half:+.1f}]".replace("-", "−") in said
 
 

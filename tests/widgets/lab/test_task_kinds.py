@@ -127,12 +127,12 @@ def test_a_private_run_is_described_without_the_users_objects(tmp_path, monkeypa
 @pytest.mark.slow
 def test_sweeps_and_tuning_minimise_an_error(tmp_path):
     e = experiment("regression", rounds=1)
-    panel = fl.SweepPanel(e, {"local.lr": [1e-4, 0.1], "aggregate": ["mean"]}, seeds=1, out=tmp_path)
+    panel = fl.SweepPanel(e, {"local": [fl.SGD(lr=1e-4), fl.SGD(lr=0.1)], "aggregate": ["mean"]}, seeds=1, out=tmp_path)
     panel.start()
     found = panel.wait(120)
     assert found.table()["mean"].tolist() == found.data.rmse.tolist() and found.data.rmse.max() < 1
-    caption = found.figure().figure.layout.annotations[-1].text.replace("<br>", " ")
-    assert "colour is high" in caption and "%" not in caption + panel.table.html.replace("95% interval", "")
+    caption = found.figure().caption
+    assert "colour is high" in caption and "%" not in caption + panel.table.html
     assert f'class="best" data-at="{found.data.rmse.argmin()},0"' in panel.table.html
     tuned = fl.tune(e, seconds=3600, fixed=("net", "local.epochs"))
     assert tuned.best.held_out == min(trial.held_out for trial in tuned.trials) and "%" not in repr(tuned)
