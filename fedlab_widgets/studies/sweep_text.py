@@ -1,4 +1,4 @@
-"""A sweep in the words of a paper's methods section: a paragraph of what all runs share, and a table of the rest."""
+"""A sweep in the words of a paper's methods section: a paragraph of what all runs share, and then what differs."""
 
 from __future__ import annotations
 
@@ -44,8 +44,7 @@ def sweep_text(sweep: Sweep) -> str:
         f"We ran every {'combination' if len(labels) > 1 else 'choice'} of {choices}: {len(runs):,} runs{unfinished}."
     )
     paragraph = " ".join([opening, *shared, *_software(runs, _started(runs[0]))])
-    table = _table(statements, [*cells], labels)
-    text = "\n\n".join(filter(None, (paragraph, table, " ".join(sweep.notes))))
+    text = "\n\n".join(filter(None, (paragraph, *_differences(statements, [*cells], labels), " ".join(sweep.notes))))
     return with_references(text, (its[0].experiment for its in cells.values()))
 
 
@@ -69,7 +68,12 @@ def _description(run: Run) -> list[str]:
 
 
 def _of_seed(fact: str, run: Run) -> str:
-    return f"With seed {run.experiment.seed}, {fact[0].lower()}{fact[1:]}"
+    return f"With seed {run.experiment.seed}, {_continued(fact)}"
+
+
+def _continued(text: str) -> str:
+    """A sentence or label within another sentence. Acronyms keep their capitals."""
+    return text if text[1:2].isupper() else text[:1].lower() + text[1:]
 
 
 def _warnings(runs: Sequence[Run]) -> Iterator[str]:
@@ -109,18 +113,17 @@ def _by_cells(sentences: Mapping[Cell, Sequence[str]]) -> dict[tuple[Cell, ...],
     return statements
 
 
-def _table(statements: Mapping[tuple[Cell, ...], Sequence[str]], cells: Sequence[Cell], axes: Sequence[str]) -> str:
-    """A Markdown table, with the rows of one axis together."""
-    if not statements:
-        return ""
+def _differences(
+    statements: Mapping[tuple[Cell, ...], Sequence[str]], cells: Sequence[Cell], axes: Sequence[str]
+) -> Iterator[str]:
+    """A paragraph for each set of runs, with those of one axis together."""
 
     def place(some: tuple[Cell, ...]) -> tuple[int, list[int]]:
         limited = [*_choices(some, cells)]
         return len(limited), limited
 
-    rows = [("Runs", "What differs"), ("---", "---")]
-    rows += [(_label(some, cells, axes), " ".join(statements[some])) for some in sorted(statements, key=place)]
-    return "\n".join(f"| {_escaped(runs)} | {_escaped(text)} |" for runs, text in rows)
+    for some in sorted(statements, key=place):
+        yield f"In the runs with {_label(some, cells, axes)}, {_continued(' '.join(statements[some]))}"
 
 
 def _choices(some: Collection[Cell], cells: Sequence[Cell]) -> dict[int, list[str]]:
@@ -134,9 +137,6 @@ def _label(some: Collection[Cell], cells: Sequence[Cell], axes: Sequence[str]) -
     choices = _choices(some, cells)
     included = [cell for cell in cells if all(cell[i] in names for i, names in choices.items())]
     if len(included) > len(some):
-        return "; ".join(_label([cell], cells, axes) for cell in some)
-    return ", ".join(f"{axes[i]}: {listed(names)}" for i, names in choices.items())
-
-
-def _escaped(text: str) -> str:
-    return " ".join(text.replace("|", "\\|").split())
+        return ", and with ".join(_label([cell], cells, axes) for cell in some)
+    quoted = {i: " or ".join(f"“{name}”" for name in names) for i, names in choices.items()}
+    return " and ".join(f"{_continued(axes[i])} {names}" for i, names in quoted.items())

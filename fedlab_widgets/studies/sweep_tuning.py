@@ -251,10 +251,12 @@ class Search:
             rows.setdefault(names[at], []).append(text)
         grids = [f"{path_label(self.grid.experiment, path)} in {{{', '.join(map(_short, each))}}}"
                  for path, each in self.values.items()]
-        chosen = listed([f"{row} ({', '.join(texts)})" for row, texts in rows.items()])
+        chosen = listed([f"{row} ({counts_text(texts)})" for row, texts in rows.items()])
         yield (f"{listed(grids)}, chosen per setting on validation samples with "
                f"{separate_seeds(len(self.grid.seeds))}: {chosen}.")
-        yield f"Tuning trials per setting: {listed([f'{row} ({counts_text(its)})' for row, its in counts.items()])}."
+        distinct = {count for its in counts.values() for count in its}
+        by_row = listed([f"{row} ({counts_text(its)})" for row, its in counts.items()])
+        yield f"Tuning trials per setting: {by_row if len(distinct) > 1 else distinct.pop()}."
         for path in self.values:
             tried = {trial[at] for trial, candidate in self.candidates.items() if path in candidate}
             if without := [row for row in rows if row not in tried]:

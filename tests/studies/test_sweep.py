@@ -47,15 +47,13 @@ def test_every_combination_with_every_seed_is_a_run_of_its_own(found, tmp_path):
 @pytest.mark.slow
 def test_the_methods_text_says_once_what_all_runs_share_and_names_the_rest(found):
     text = found.methods_text()
-    shared, table, references = text.split("\n\n")
-    rows = dict(line.strip("| ").split(" | ") for line in table.splitlines()[2:])
+    shared, attacked, mean, median, references = text.split("\n\n")
     assert references.count("Yin et al. (2018)") == 1
     assert all(fact in shared for fact in ("Attack (none and sign flip)", "Aggregator (mean and median): 8 runs."))
     assert found.experiment.local.phrase() in shared and "2 rounds" in shared
     flipped = fl.SignFlip(scale=8).phrase()
-    assert [*rows] == ["Attack: sign flip", "Aggregator: mean", "Aggregator: median"]
-    assert rows["Attack: sign flip"] == f"Of the 4 clients, 1 was malicious: it {flipped}."
-    assert "median" in rows["Aggregator: median"] and text.count("We used the 8 × 8 digits") == 1
+    assert attacked == f"In the runs with attack “sign flip”, of the 4 clients, 1 was malicious: it {flipped}."
+    assert "“mean”" in mean and "“median”" in median and text.count("We used the 8 × 8 digits") == 1
 
 
 @pytest.mark.slow

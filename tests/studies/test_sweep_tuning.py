@@ -158,7 +158,7 @@ def test_a_client_that_takes_no_part_has_no_say(tmp_path, kind):
 def test_the_caption_lists_values_by_method_wherever_its_axis_is(tmp_path):
     found = fl.sweep(BASE, {"local.epochs": [1, 2], "method": ["fedavg"]}, seeds=1, out=tmp_path, progress=False,
                      tune={"local.lr": np.array([1 / 3])})
-    assert "FedAvg (0.333, 0.333)" in found.notes[0] and set(found.data["local.lr"]) == {1 / 3}
+    assert "FedAvg (0.333)" in found.notes[0] and set(found.data["local.lr"]) == {1 / 3}
 
 
 @pytest.mark.slow
