@@ -29,7 +29,6 @@ SETTINGS = {
     "MNIST": fl.Experiment(
         task=fl.MNIST(), net=fl.Logistic(), partition=fl.Dirichlet(alpha=0.3), local=fl.SGD(steps=5), rounds=10
     ),
-    # The rule was chosen on those above.
     "FedHeartDisease": fl.Experiment(task=fl.FedHeartDisease(), rounds=10),
     "AdultAllColumns": fl.Experiment(
         task=fl.AdultAllColumns(), partition=fl.Dirichlet(alpha=0.5), local=fl.SGD(steps=5), rounds=8
