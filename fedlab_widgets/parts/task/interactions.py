@@ -116,7 +116,7 @@ def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, te
     """
     import pandas as pd
 
-    reading = {"names": names, "encoding": encoding, "sheet": sheet}
+    reading: dict[str, Any] = {"names": names, "encoding": encoding, "sheet": sheet}
     roles = {"user": user, "item": item} | ({} if time is None else {"time": time})
     separate = not splits.is_share(test)
     if separate and time is not None:
@@ -127,7 +127,7 @@ def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, te
     marking, is_marked, marking_notes = validation_column(table, used, test, 0 if _is_one(validation) else validation)
     split, mask, split_notes = split_column(table, used, test, validated=is_marked)
     notes += [*marking_notes, *split_notes]
-    if marking is not None:
+    if is_marked is not None:
         log, pairs = log[~is_marked[log.index]], log.loc[is_marked[log.index], ["user", "item"]]
     if separate:
         other = _table("test", test, reading)
