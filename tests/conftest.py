@@ -9,7 +9,6 @@ import shutil
 import socket
 import subprocess
 import sys
-import tarfile
 import tempfile
 from functools import cache, lru_cache, partial
 from pathlib import Path
@@ -50,8 +49,6 @@ if shell := shutil.which("chromium-headless-shell"):   # for figures and PDF: it
     os.environ.setdefault("BROWSER_PATH", shell)
 sys.path.insert(0, str(Path(__file__).with_name("absent")))
 os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, (os.environ.get("PYTHONPATH"), sys.path[0])))
-if hasattr(tarfile, "data_filter"):   # from Python 3.11.4 on
-    tarfile.TarFile.extraction_filter = staticmethod(tarfile.data_filter)
 fl.catalogue()   # all of it, before a test keeps it and puts it back
 gc.set_threshold(50_000, 10, 10)   # looking for garbage each time that a test had made 700 things took 4 %
 hypothesis.settings.register_profile("seeded", derandomize=True, database=None)

@@ -14,9 +14,8 @@ import pytest
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="they are shell scripts")
 
 ROOT = Path(__file__).parents[1]
-# It records its call, and fails if that is a line of $FAILING. Its Python version is one that no system has.
+# It records its call, and fails if that is a line of $FAILING.
 STUB = """#!/bin/sh
-[ "$1" = -c ] && echo 0.0 && exit
 call=$(echo "${0#"$STUBS"/}" "$@")
 echo "$call" >> calls
 ! echo "$FAILING" | grep -qxF "$call"

@@ -20,7 +20,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - run: pip install -c .ci/tested.txt '.[docs]'
       - run: mkdocs build --strict -f .ci/mkdocs.yml
       - uses: actions/upload-pages-artifact@v3

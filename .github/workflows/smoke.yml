@@ -19,9 +19,9 @@ jobs:
         versions: [pinned, newest]
         include:
           - versions: pinned
-            python: "3.11"
+            python: "3.14"
           - versions: newest
-            python: "3.13"
+            python: "3.14"
           - os: ubuntu-latest
             versions: colab
             python: "3.13"

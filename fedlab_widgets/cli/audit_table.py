@@ -39,5 +39,6 @@ def audit_table(path: str, roles: dict, favourable: str | None = None, id: str |
     rows, client, said = rows_to_audit(frame, **roles)
     if said:
         warnings.warn(said, stacklevel=2)
-    found = audit(rows, **roles | {"client": client}, id=id, favourable=favourable, source=Path(path).name)
+    roles["client"] = client
+    found = audit(rows, **roles, id=id, favourable=favourable, source=Path(path).name)
     return replace(found, notes=(*filter(None, [said]), *table.notes, *found.notes))

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import platform
 import shutil
-import sys
 from importlib.metadata import PackageNotFoundError, requires, version
 from pathlib import Path
 
@@ -45,8 +44,7 @@ def checks():
     """(good, what was found, what to do if it is not good) for everything a run needs."""
     import torch
 
-    good = sys.version_info >= (3, 11)
-    yield good, f"Python {platform.python_version()} on {platform.platform()}", "install Python 3.11 or newer"
+    yield True, f"Python {platform.python_version()} on {platform.platform()}", ""
     here = Path(__file__).parents[1]
     try:
         yield True, f"fedlab-widgets {version('fedlab-widgets')} in {here}", ""

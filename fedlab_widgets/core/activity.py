@@ -10,12 +10,11 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Sized
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
-from typing import Any, Literal, NamedTuple, TypeVar
+from typing import Any, Literal, NamedTuple
 
 from .context import set_to
 from .types import Interrupted, Stop, never
 
-T = TypeVar("T")
 Work = Literal["training", "aggregating", "evaluating", "generating", "computing features"]
 
 
@@ -44,7 +43,7 @@ class Activity:
         """The open loops of all threads, oldest first."""
         return list(self._loops.copy().values())
 
-    def _track(self, items: Iterable[T], work: Work, total: int) -> Iterator[T]:
+    def _track[T](self, items: Iterable[T], work: Work, total: int) -> Iterator[T]:
         key = object()
         try:
             for done, item in enumerate(items):
@@ -59,7 +58,7 @@ class Activity:
 _CURRENT: ContextVar[Activity | None] = ContextVar("activity", default=None)
 
 
-def track(items: Iterable[T], work: Work, total: int | None = None) -> Iterable[T]:
+def track[T](items: Iterable[T], work: Work, total: int | None = None) -> Iterable[T]:
     """Iterate over `items`, reporting progress to the lab or the progress bar.
 
     Args:
@@ -105,7 +104,7 @@ def delegating() -> Iterator[Callable[..., Any]]:
     inner = Activity(lambda: ended.is_set() or outer.cancelled())
     inner._loops = outer._loops
 
-    def call(function: Callable[..., T], *args: Any) -> T:
+    def call[T](function: Callable[..., T], *args: Any) -> T:
         with watching(inner):
             return function(*args)
 

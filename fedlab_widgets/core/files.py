@@ -8,13 +8,12 @@ import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO
 
 PATIENCE = 3.0   # seconds to wait for another program to let go of a file
-T = TypeVar("T")
 
 
-def patiently(action: Callable[[], T], seconds: float | None = None) -> T:
+def patiently[T](action: Callable[[], T], seconds: float | None = None) -> T:
     """Do something with a file, and on Windows try again while a virus scanner, a backup or a reader holds it open."""
     until = time.monotonic() + (PATIENCE if seconds is None else seconds)
     while True:

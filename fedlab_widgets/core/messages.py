@@ -93,7 +93,8 @@ class Message:
     def refined(self, other: Message) -> Message:
         """This message with the fields that `other` sets. Protections add up, and the direction stays."""
         given = {f.name: getattr(other, f.name) for f in fields(self) if getattr(other, f.name) != f.default}
-        return replace(self, **given | {"protection": self.protection | other.protection, "direction": self.direction})
+        given |= {"protection": self.protection | other.protection, "direction": self.direction}
+        return replace(self, **given)
 
 
 class Itemised(int):

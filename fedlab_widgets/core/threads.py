@@ -10,12 +10,11 @@ from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial, reduce
-from typing import Any, TypeVar
+from typing import Any
 from weakref import WeakSet
 
 import torch
 
-T = TypeVar("T")
 _MEMORY: Any = torch.utils.deterministic
 _LOCK = threading.Lock()
 _ASIDE: WeakSet[threading.Thread] = WeakSet()
@@ -110,7 +109,7 @@ def all_threads() -> Iterator[None]:
             stay_on_one_thread()
 
 
-def on_one_thread(steps: Generator[T, None, None]) -> Generator[T, None, None]:
+def on_one_thread[T](steps: Generator[T]) -> Generator[T]:
     """Advance a generator under `one_thread`. Between its items the caller has, and may change, their own number."""
     try:
         while True:

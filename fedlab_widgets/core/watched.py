@@ -5,13 +5,11 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator
-from typing import TypeVar
 
 MOMENT = 0.5   # seconds
-T = TypeVar("T")
 
 
-def watched(steps: Iterable[T], what: str, total: float, done: Callable[[T], float] | None = None) -> Iterator[T]:
+def watched[T](steps: Iterable[T], what: str, total: float, done: Callable[[T], float] | None = None) -> Iterator[T]:
     """The same steps, beneath a bar that is gone when they are. done: how much of the total a step says is behind it;
     if not given, each step counts as one."""
     left, began, behind = iter(steps), time.monotonic(), 0.0
@@ -34,7 +32,7 @@ def watched(steps: Iterable[T], what: str, total: float, done: Callable[[T], flo
             yield step
 
 
-def finished(steps: Generator[float, None, T], what: str) -> T:
+def finished[T](steps: Generator[float, None, T], what: str) -> T:
     """Run a generator that yields the fraction done beneath such a bar, and return its result."""
     result: list[T] = []
 

@@ -43,5 +43,5 @@ def best_within(people: np.ndarray, gaps: Iterable[float], corrected: bool = Fal
     for gap in gaps:
         low = np.concatenate([places, places - gap])[:, None]   # where the shares begin: at a corner, or end at one
         given = np.clip(favourite, low, low + gap).clip(0, 1)
-        best.append(max(sum(n[z] * np.interp(given[:, z], *corners[z]) for z in range(len(n)))) / n.sum())
+        best.append(np.max(sum(n[z] * np.interp(given[:, z], *corners[z]) for z in range(len(n)))) / n.sum())
     return np.array(best)

@@ -284,7 +284,7 @@ def _clients(panel: Panel, area: _Area) -> Iterator[Mark]:
         sizes = np.maximum(largest * np.sqrt(shares), min(4, largest)).round().astype(int) * is_shown
         has_tips = is_shown.sum() <= MOST_TIPS
         opacities = np.where(panel.persons(among) >= FEW, 1.0, 2 * PALE)
-        styles = {(sizes[i, g], opacities[i, g], g) for i, g in np.argwhere(is_shown)}
+        styles = {(sizes[i, g], opacities[i, g], g) for i, g in np.argwhere(is_shown).tolist()}
         for size, opacity, group in sorted(styles, reverse=True):
             places = np.flatnonzero((sizes[:, group] == size) & (opacities[:, group] == opacity)).tolist()
             yield Points(

@@ -31,7 +31,7 @@ def rounds(
     settings: dict[str, Any] | None = None,
     known: Sequence[Event] = (),
     observe: bool = False,
-) -> Generator[Step, None, None]:
+) -> Generator[Step]:
     """Run an experiment from `state` to its end.
 
     Args:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from ..core.errors import BadInput
-from ..core.spec.auto import AUTO, S, auto_names, auto_values, has_flag, with_auto, with_computed
+from ..core.spec.auto import AUTO, auto_names, auto_values, has_flag, with_auto, with_computed
 from ..core.spec.part import OMIT_DEFAULT, Spec
 from ..parts.local.base import Local
 from .changes import OPTIMISER
@@ -24,7 +24,7 @@ def auto_entry(e: Experiment) -> dict[str, Any]:
     return {AUTO: values} if values else {}
 
 
-def with_saved_auto(spec: S, saved: Any, prefix: str = "", would_clip: bool = False) -> S:
+def with_saved_auto[S: Spec](spec: S, saved: Any, prefix: str = "", would_clip: bool = False) -> S:
     """A loaded spec in which the fields that match the entry `saved` are "auto" again."""
     if not isinstance(saved, dict):
         raise BadInput(f'{AUTO} = {saved!r:.60} must map paths to values, as in {{"local.epochs": 1}}; or remove it')

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import Future, wait
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -22,7 +22,6 @@ Progress = Callable[[str, int, int | None], None]
 DOWNLOADING, PREPARING = "Downloading", "Preparing"   # counted in bytes and in samples
 POLL = 0.1       # seconds between progress reports
 STALLED = 300    # seconds without a new byte after which a download is given up
-T = TypeVar("T")
 
 
 class Unreachable(OSError):
@@ -92,7 +91,7 @@ def from_openml(data_id: int, folder: Path, progress: Progress, force: bool) -> 
                                                parser="pandas").frame, received, None, progress)
 
 
-def _in_background(fetch: Callable[[], T], received: Callable[[], int], total: int | None, progress: Progress) -> T:
+def _in_background[T](fetch: Callable[[], T], received: Callable[[], int], total: int | None, progress: Progress) -> T:
     """Run `fetch` in a thread and report from this one, so that cancelling never waits for the network."""
     result: Future[T] = Future()
 

@@ -275,7 +275,7 @@ def _idx(name: str) -> np.ndarray:
     """An IDX file of bytes: two zeros, a type, the number of axes, their lengths (big-endian), the values."""
     raw = _read(name)
     shape = np.frombuffer(raw, ">i4", count=raw[3], offset=4)
-    return np.frombuffer(raw, np.uint8, offset=4 + 4 * raw[3]).reshape(shape)
+    return np.frombuffer(raw, np.uint8, offset=4 + 4 * raw[3]).reshape(shape.tolist())
 
 
 def _read(name: str) -> bytes:

@@ -241,7 +241,7 @@ def _advance() -> tuple:
 
 
 def _slices(folder: _Scratch, job: Job, executor: Executor | None, device: str,
-            chunk: int | None) -> Generator[tuple, None, None]:
+            chunk: int | None) -> Generator[tuple]:
     """New events, files, output and whether the run has ended, every `SLICE` seconds."""
     events, began = [], time.monotonic()
     try:

@@ -99,7 +99,7 @@ def _validation_samples(plan: Plan, personal: bool) -> tuple[Tensor, Tensor]:
     shards = plan.world.shards.before_pooling
     ids = plan.panel[plan.scored_clients] if personal else torch.arange(shards.clients)
     ids = ids[shards.rows[ids] > shards.train[ids]]
-    ids = ids[np.sort(np.unique(shards.offsets[ids].numpy(), return_index=True)[1])]
+    ids = ids[torch.as_tensor(np.sort(np.unique(shards.offsets[ids].numpy(), return_index=True)[1]))]
     rows, place = plan.world.shards.held_out_before_pooling(ids)
     return rows, ids[place]
 

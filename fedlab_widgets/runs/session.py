@@ -61,7 +61,7 @@ def stream(
     return on_one_thread(_events(plan, executor, stop))
 
 
-def _events(plan: Plan, executor: Executor, stop: Stop) -> Generator[Event, None, None]:
+def _events(plan: Plan, executor: Executor, stop: Stop) -> Generator[Event]:
     with UserFrames():
         steps = rounds(plan, begin(plan), executor, stop, settings(plan, executor))
         for event, _ in watch(steps, plan.experiment, pauses=(RoundEnded, Evaluated)):
@@ -79,7 +79,7 @@ def record(
     observe: bool = False,
     checkpoints: bool = False,
     warn: bool = True,
-) -> Generator[Event, None, None]:
+) -> Generator[Event]:
     """Run from `state` on, and write the events and checkpoints to a folder. However it ends, the folder says so.
 
     Args:

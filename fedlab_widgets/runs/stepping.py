@@ -44,7 +44,7 @@ _OPEN: WeakSet[Generator] = WeakSet()
 
 
 def steps(experiment: Experiment, out: str | Path | None = None, executor: Executor | None = None,
-          device: str | None = None, **unknown: Never) -> Generator[RoundResult, None, None]:
+          device: str | None = None, **unknown: Never) -> Generator[RoundResult]:
     """Run an experiment round by round: each `next` trains one round.
 
     The run is recorded as by `fl.run`. Closing the iterator stops it; `fl.open_run(result.path).resume()` continues.
@@ -127,7 +127,7 @@ def _status(folder: RunFolder) -> str:
 
 
 def _results(folder: RunFolder, plan: Plan, state: RunState, executor: Executor, stop: Stop, progress: bool | None,
-             known: list[Event], observe: bool, stacklevel: int = 5) -> Generator[RoundResult, None, None]:
+             known: list[Event], observe: bool, stacklevel: int = 5) -> Generator[RoundResult]:
     """Run with a progress bar and warnings. Yields each round if `observe`."""
     stopped, warned, seen = False, False, list(known)
     private = observe and plan.experiment.is_private

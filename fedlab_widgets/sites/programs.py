@@ -25,7 +25,7 @@ from ..core.errors import BadInput
 from .keys import LOOPBACK
 
 STARTUP = 180.0   # seconds
-FLOWER_VERSION = "1.42"
+FLOWER_VERSION = "1.47"
 # Where `fedlab site setup` installs it, for a site and for a coordinator.
 SHARED_FLOWER, OWN_FLOWER = Path("/opt/fedlab-flower"), user_data_path("fedlab-widgets") / "flower"
 INSTALL = ("run fedlab site setup (on the coordinator's machine with --coordinator), or name a virtual environment "

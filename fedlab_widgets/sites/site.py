@@ -8,7 +8,7 @@ import secrets
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import torch
 from filelock import FileLock, Timeout
@@ -31,7 +31,6 @@ from .messages import digest
 REPEATS = 3   # of each round under one approval, since a fault can change the model that a round starts from
 COUNTS_SHARE = 0.02   # of a budget's 1 / variance, for noisy sample counts; about 99% of its epsilon remains
 ADDRESS = r"^([A-Za-z0-9][A-Za-z0-9.-]*):([0-9]{1,5})$"
-S = TypeVar("S", bound=Spec)
 
 
 class Study(Spec):
@@ -80,7 +79,7 @@ def summary_digest(summary: Mapping[str, Any]) -> str:
     return digest({name: summary[name] for name in ("counts", "test_counts", "moments")})
 
 
-def read(kind: type[S], file: Path, fix: str) -> S:
+def read[S: Spec](kind: type[S], file: Path, fix: str) -> S:
     try:
         return kind.model_validate_json(file.read_text("utf-8-sig"))
     except OSError as error:

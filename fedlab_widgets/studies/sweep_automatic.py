@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TypeVar
 
 from ..experiments.labels import field_label
 from ..parts.local.private_sgd import PrivateSGD
 from ..parts.local.sgd import SGD
 
-Value = TypeVar("Value")
 Values = dict[tuple[str, ...], float]  # of one setting, by the combinations in which it is automatic
 ADJUSTED = "Automatic"  # begins each note
 MOST_LISTED = 8  # a caption gives the range of more values, which the tables list
@@ -48,7 +46,9 @@ def mechanism_notes(mechanisms: Mapping[tuple[str, ...], str], axes: Sequence[st
         yield f"Privacy mechanism, by {deciding}: {text}."
 
 
-def _by_deciding_axis(values: Mapping[tuple[str, ...], Value], axes: Sequence[str]) -> tuple[str, dict[str, Value]]:
+def _by_deciding_axis[Value](
+    values: Mapping[tuple[str, ...], Value], axes: Sequence[str]
+) -> tuple[str, dict[str, Value]]:
     """The values by the one axis that decides them, or else by all axes."""
     for at, axis in enumerate(axes):
         by_name = {names[at]: value for names, value in values.items()}

@@ -58,6 +58,7 @@ def test_pyright_accepts_the_manual_and_knows_every_name(tmp_path):
 def test_help_begins_with_the_parameters(spec):
     lines = pydoc.plain(pydoc.render_doc(spec)).splitlines()
     start = next(i for i, line in enumerate(lines) if "Args:" in line)
-    assert start < 12
+    signature_end = next(i for i, line in enumerate(lines) if line.rstrip() == " |")
+    assert start - signature_end < 9
     assert re.findall(r"^ \|      (\w+): ", "\n".join(lines[start:]), re.M)[:len(spec.model_fields)] == [
         *spec.model_fields]

@@ -116,7 +116,7 @@ def test_tab_lists_fields_and_what_users_call():
     "part, base, hook", [(fl.Krum, fl.Aggregate, "finish"), (fl.SGD, fl.Local, "train"), (fl.FedLC, fl.Method, "after")]
 )
 def test_help_documents_hooks_on_the_base_class(part, base, hook):
-    heading = f"|  {hook}(self"
+    heading = f"|  {hook}("
     assert heading in pydoc.plain(pydoc.render_doc(base))
     assert heading not in pydoc.plain(pydoc.render_doc(part))
 

@@ -11,6 +11,7 @@ import shutil
 import subprocess
 import sys
 import warnings
+from importlib.metadata import version
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -171,7 +172,7 @@ def test_list(tmp_path):
 def test_doctor(tmp_path):
     status, out, _ = inside("doctor", cwd=tmp_path)
     assert status == 0, out
-    for what in (f"Python {sys.version.split()[0]}", f"torch {torch.__version__}", "of memory free", "of disk free",
+    for what in (f"Python {sys.version.split()[0]}", f"torch {version('torch')}", "of memory free", "of disk free",
                  "dataset adult: 48,842 samples", "dataset mnist: 70,000 samples", "dataset digits: 1,797 samples",
                  "fedlab-widgets"):
         assert re.search(rf"^ok +{re.escape(what)}|^ok .*{re.escape(what)}", out, re.M), what

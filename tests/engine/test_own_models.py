@@ -1,6 +1,7 @@
 """Users' models and the built-in optimisers against FedAvg written in plain PyTorch."""
 
 import random
+from collections import namedtuple
 from functools import partial
 
 import numpy as np
@@ -12,6 +13,7 @@ from torch.utils.data import DataLoader
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.user_code.fingerprint import fingerprint
+from fedlab_widgets.core.user_code.module_copy import copy_module
 
 from .architectures import ARCHITECTURES, BATCH, LR, SIZES, Model, build, datasets, experiment, loss_of, mlp
 
@@ -99,6 +101,16 @@ def test_matches_plain_fedavg(name, tmp_path):
 @pytest.mark.parametrize("name", [name for name in ARCHITECTURES if name not in DISTINCT])
 def test_other_architectures_match_plain_fedavg(name, tmp_path):
     assert_matches_plain_fedavg(name, tmp_path)
+
+
+def test_closures_over_a_module_see_its_copy():
+    model = nn.Linear(2, 2)
+    own = lambda: model  # noqa: E731
+    model.direct, model.listed, model.keyed = own, [own], {"key": own}
+    model.named = namedtuple("Pair", "first second")(own, 1)
+    copy = copy_module(model)
+    for each in (model, copy):
+        assert [held() for held in (each.direct, each.listed[0], each.keyed["key"], each.named.first)] == [each] * 4
 
 
 def test_each_epoch_has_exactly_the_clients_samples_in_a_new_order():
@@ -259,7 +271,7 @@ def test_a_last_batch_of_one_sample_is_skipped_only_if_it_would_fail(tmp_path, r
 @pytest.mark.parametrize("net", [
     lambda: mlp(nn.BatchNorm1d(8), nn.Dropout()).eval(), lambda: nn.Sequential(nn.LazyLinear(3), nn.LazyBatchNorm1d()),
     lambda: mlp().bfloat16(), lambda: torch.compile(mlp(), backend="eager"),
-    lambda: torch.jit.script(mlp(nn.Dropout())),
+    lambda: torch.jit._script.script(mlp(nn.Dropout())),
     lambda: torch.fx.symbolic_trace(mlp()), lambda: Model(lambda m, x: (x, m.f(x)), f=mlp())],
     ids=["eval mode", "lazy", "bfloat16", "compiled", "scripted", "traced", "features first"])
 def test_other_forms_of_a_module_train_every_tensor(net, tmp_path):

@@ -194,7 +194,7 @@ def test_a_worker_has_the_precision_of_this_process(tmp_path):
 
 
 @pytest.mark.parametrize("value, change", [
-    (deque(), lambda v: v.append(1)), (random.Random(0), lambda v: v.random()), (itertools.count(), next),
+    (deque(), lambda v: v.append(1)), (random.Random(0), lambda v: v.random()), (iter(range(9)), next),
     (np.random.default_rng(0), lambda v: v.random()), (torch.Generator(), lambda v: torch.rand(1, generator=v)),
     (np.arange(400_000.0), np.random.default_rng(0).shuffle), (torch.zeros(600_000), lambda v: v.numpy()[-1:].fill(1)),
     (nn.Linear(2, 2), lambda v: v.bias.data.add_(1))])

@@ -73,9 +73,15 @@ class Grid:
     def get_node_ids(self):
         return range(len(CLIENTS))
 
-    def send_and_receive(self, messages, timeout):
+    def push_messages(self, messages):
+        self.messages = messages
+        for message in messages:
+            vars(message.metadata)["_message_id"] = message.object_id   # as Flower's own grids do
+        return [message.object_id for message in messages]
+
+    def pull_messages(self, ids):
         replies = []
-        for message in sorted(messages, key=lambda m: m.metadata.dst_node_id):
+        for message in sorted(self.messages, key=lambda m: m.metadata.dst_node_id):
             client = message.metadata.dst_node_id
             state, loss = client_step(client, message.content["arrays"].to_numpy_ndarrays())
             metrics = MetricRecord({"num-examples": len(CLIENTS[client]), "train_loss": loss})

@@ -1,4 +1,4 @@
-"""A stand-in for GPUs on a CPU build of torch: tensors report "cuda:0" or "mps:0", and are stored in main memory.
+"""A stand-in for GPUs on a machine that has none: tensors report "cuda:0" or "mps:0", and are stored in main memory.
 
 Inside `with Card() as card:` torch reports a GPU, so the public API takes its real GPU branches. The stand-in limits
 memory, has its own generators, refuses mixed devices, and counts launches, synchronisations and copies. Threads that
@@ -8,7 +8,6 @@ and a default generator repeats the CPU's stream for the same seed, which a real
 
 import sys
 import threading
-import warnings
 import weakref
 from collections import Counter
 from contextlib import ExitStack, contextmanager, suppress
@@ -83,8 +82,7 @@ class Card(TorchDispatchMode):
             pytest.skip(reason)
         if "transformers" in sys.modules:
             # peft would import it later, and it would take this GPU for a real one.
-            with suppress(ImportError), warnings.catch_warnings():
-                warnings.filterwarnings("ignore", "`torch.jit.script_method` is deprecated")
+            with suppress(ImportError):
                 import bitsandbytes  # noqa: F401
         with ExitStack() as stack:
             stack.callback(_clear_caches)

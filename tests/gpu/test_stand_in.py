@@ -22,7 +22,7 @@ def test_a_run_uses_the_gpu_and_later_runs_do_not(gpu, some, tmp_path):
     launches = card.counts["launches"]
     after = run("after")
     assert launches > 0 and card.counts["launches"] == launches
-    assert not torch.cuda.is_available() and torch.accelerator.current_accelerator() is None
+    assert not torch.cuda.is_available() and torch.accelerator.current_accelerator(check_available=True) is None
     assert torch.equal(after.tensor("model"), before.tensor("model"))
     torch.testing.assert_close(during.tensor("model"), before.tensor("model"))
 

@@ -1,4 +1,4 @@
-"""What makes a CPU build of torch accept the tensors and generators of the stand-in. It uses private interfaces."""
+"""What makes torch without a GPU accept the tensors and generators of the stand-in. It uses private interfaces."""
 
 import ctypes
 import platform
@@ -14,16 +14,17 @@ from torch import Tensor
 
 from fedlab_widgets.core.random import thread_generator
 
-TORCH = "2.13"   # the offsets into C++ tables below were read from the headers of this version
+TORCH = "2.16"   # the offsets into C++ tables below were read from the headers of this version
 SLOTS = {"cuda": 1, "mps": 13, "privateuseone": 20}   # c10::DeviceType
 LIBRARIES = Path(torch.__file__).parent / "lib"
+HAS_GPU = torch.cuda.is_available()
 _GENERATORS = weakref.WeakValueDictionary()
 
 
 def unsupported():
     """Why the stand-in cannot work here, or ""."""
-    if torch.version.cuda or torch.version.hip:
-        return "the GPU stand-in needs a CPU build of torch"
+    if HAS_GPU:
+        return "the GPU stand-in would replace the hooks of this machine's GPU"
     if (sys.platform, platform.machine()) != ("linux", "x86_64"):
         return "the GPU stand-in patches torch's libraries for Linux on x86-64"
     if not torch.__version__.startswith(f"{TORCH}."):
@@ -186,7 +187,7 @@ def _recurrent(function):
 
 
 def _attention(query, key, value, mask=None, dropout_p=0.0, is_causal=False, **options):
-    """For MPS, whose choice among attention kernels is missing from this build."""
+    """Replaces the choice among attention kernels, which needs a real device."""
     if mask is not None and mask.dtype == torch.bool:
         mask = torch.zeros_like(mask, dtype=query.dtype).masked_fill(~mask, -torch.inf)
     return torch._scaled_dot_product_attention_math(query, key, value, mask, dropout_p, is_causal, **options)[0]
@@ -211,16 +212,21 @@ def _device_guard(kind):
 
 
 @cache
-def _hooks(kind):
-    """The address of the virtual table of torch's hooks for a device, and a copy that says that the device exists."""
-    symbol = {"cuda": "_ZN2at6detail12getCUDAHooksEv", "mps": "_ZN2at6detail11getMPSHooksEv"}[kind]
-    find = getattr(ctypes.CDLL(str(LIBRARIES / "libtorch_cpu.so")), symbol)
+def _hooks(kind, exists):
+    """The address of the virtual table of torch's hooks for a device, and a table that says whether the device exists.
+
+    It is a copy of the base class's, which a CPU build uses. A CUDA build's own would ask the driver.
+    """
+    getter, interface = {"cuda": ("_ZN2at6detail12getCUDAHooksEv", "_ZTVN2at18CUDAHooksInterfaceE"),
+                         "mps": ("_ZN2at6detail11getMPSHooksEv", "_ZTVN2at17MPSHooksInterfaceE")}[kind]
+    library = ctypes.CDLL(str(LIBRARIES / "libtorch_cpu.so"))
+    find = getattr(library, getter)
     find.restype = pointer = ctypes.c_void_p
     table = pointer.from_address(find())
-    methods = (pointer * 66).from_buffer_copy((pointer * 66).from_address(table.value - 16))   # from its header on
-    yes = ctypes.CFUNCTYPE(ctypes.c_bool)(lambda: True)
-    methods[2 + 2] = methods[2 + 4] = ctypes.cast(yes, pointer)   # isBuilt, hasPrimaryContext
-    return table, methods, yes
+    methods = (pointer * 66).from_buffer_copy((pointer * 66).in_dll(library, interface))   # from its header on
+    answer = ctypes.CFUNCTYPE(ctypes.c_bool)(lambda: exists)
+    methods[2 + 2] = methods[2 + 4] = ctypes.cast(answer, pointer)   # isBuilt, hasPrimaryContext
+    return table, methods, answer
 
 
 @contextmanager
@@ -232,18 +238,20 @@ def installed(card):
 
     OnCard.card = card
     _device_guard(card.kind)
-    table, methods, _ = _hooks(card.kind)
     with ExitStack() as stack:
-        stack.callback(setattr, table, "value", table.value)
-        table.value = ctypes.addressof(methods) + 16
+        for kind in ("cuda", "mps"):
+            table, methods, _ = _hooks(kind, exists=kind == card.kind)
+            stack.callback(setattr, table, "value", table.value)
+            table.value = ctypes.addressof(methods) + 16
         stack.enter_context(mock.patch.multiple(
             torch, Generator=_AnyGenerator("Generator", (), {}),
             _has_compatible_shallow_copy_type=lambda a, b: a.device == b.device))
-        stack.enter_context(mock.patch.object(torch.backends.cudnn, "is_acceptable", lambda _: False))
+        stack.enter_context(mock.patch.multiple(
+            torch.backends.cudnn, is_acceptable=lambda _: False, version=lambda: None))
         stack.enter_context(mock.patch.multiple(
             torch._VF, **{name: _recurrent(getattr(torch, name)) for name in ("lstm", "gru", "rnn_tanh", "rnn_relu")}))
         library = stack.enter_context(torch.library._scoped_library("aten", "IMPL"))
-        for key in ("AutogradMPS", "MPS") if card.kind == "mps" else ():
+        for key in (f"Autograd{card.kind.upper()}", card.kind.upper()):
             library.impl("scaled_dot_product_attention", _attention, key)
         for types in (optimizer._foreach_supported_types, _foreach_utils._foreach_supported_types):
             types.append(OnCard)   # optimisers then use their multi-tensor kernels, as on a GPU

@@ -157,8 +157,8 @@ def test_the_last_reading_counts_where_later_rounds_were_not_read():
              '{"event":"RoundEnded","round":2,"seconds":2.5,"bytes_up":10,"bytes_down":20,"epsilon":null}',
              '{"event":"St']
     end = End.of("\n".join(lines).encode())
-    assert end == End("incomplete", "", 2, 6e-05, 2.5, {"accuracy": 0.5, "parity_gap": 0.1})
-    assert End.of(b"") == End() and End.of(b"torn") == End()
+    assert repr(end) == repr(End("incomplete", "", 2, 6e-05, 2.5, {"accuracy": 0.5, "parity_gap": 0.1}))   # with a NaN
+    assert repr(End.of(b"")) == repr(End.of(b"torn")) == repr(End())
 
 
 @pytest.mark.slow

@@ -5,7 +5,7 @@ import hashlib
 import json
 import runpy
 import shutil
-from functools import partial
+from functools import partial, partialmethod
 from pathlib import Path
 
 import pytest
@@ -13,6 +13,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.user_code import user_objects
+from fedlab_widgets.experiments.supplied import is_supplied
 from fedlab_widgets.runs.store import stored_run
 from fedlab_widgets.stored.migration import migrated
 from fedlab_widgets.widgets.state import session as lab_session
@@ -48,7 +49,12 @@ def experiment(name, script, tmp_path, monkeypatch):
     shutil.unpack_archive(ARCHIVES[name], tmp_path)
     makers = script["RUNS"] | script["REPLICATED"]
     makers |= {family: make for family, (make, _) in (script["SWEEPS"] | script["LABS"]).items()}
-    return makers[name]()
+    made = makers[name]()
+    if name in RUNS:  # a function's fingerprint depends on the version of Python, so it is not found unless passed
+        own = {slot: part for slot in ("net", "task") if is_supplied(part := getattr(made, slot))}
+        for method in ("model", "resume"):
+            monkeypatch.setattr(fl.Run, method, partialmethod(getattr(fl.Run, method), strict=False, **own))
+    return made
 
 
 def records(folder):

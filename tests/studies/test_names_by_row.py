@@ -1,5 +1,6 @@
 """A key means the same in a constructor, `changed`, an axis and tuning, for built-in methods and their copies."""
 
+import inspect
 import warnings
 
 import pytest
@@ -74,7 +75,7 @@ def test_all_short_versions_are_listed():
 @pytest.mark.parametrize("built_in", ARGUMENTS, ids=lambda cls: cls.__name__)
 def test_a_method_and_its_copy_answer_to_the_same_keys(built_in):
     copy, slot = copy_of(built_in()), getattr(built_in, "slot", "method")
-    assert copy is fl.FedAvg or {*vars(copy).get("__annotations__", ())} == ARGUMENTS[built_in].keys()
+    assert copy is fl.FedAvg or {*inspect.get_annotations(copy)} == ARGUMENTS[built_in].keys()
     for name, value in ARGUMENTS[built_in].items():
         keys = {name: name != "clip", f"method.{name}": slot == "method", f"{slot}.{name}": True}
         if name == "server_lr":

@@ -59,7 +59,7 @@ def test_a_model_without_a_usable_answer_is_random_search(log, says):
          '{"local.batch": 32}')
     found, chance = (fl.tune(START, 600, proposer=name, space=SPACE, trials=10) for name in (URL, "random"))
     assert [why for why, _ in found.rejected] == ["invalid"] * 5 + ["repeated", "no answer"]
-    assert found.trials == chance.trials and len(found.trials) == 11 and found.summary()
+    assert repr(found.trials) == repr(chance.trials) and len(found.trials) == 11 and found.summary()
     with pytest.raises(fl.BadInput):   # it never answered
         fl.tune(START, 600, proposer=URL, space=SPACE)
 

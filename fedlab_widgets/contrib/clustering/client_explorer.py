@@ -146,9 +146,9 @@ class ClientExplorer:
             raise BadInput(f"IFCA has its own local training and cannot use local = {display_name(e.local)}; set local "
                            "to 'sgd' first")
         steps = {name: value for name, value in e.local.draft().items()
-                 if name in LeastLoss.model_fields and (value is not None or name == "batch")}
+                 if name in LeastLoss.model_fields.keys() - {"clusters"} and (value is not None or name == "batch")}
         return {"name": NAME, "net": Branches(of=single, k=k),
-                "distribute": usual.distribute, "local": LeastLoss(**steps | {"clusters": clusters}),
+                "distribute": usual.distribute, "local": LeastLoss(**steps, clusters=clusters),
                 "encode": OneBranch(branches=k), "aggregate": usual.aggregate}
 
     def suggestion(self) -> str:

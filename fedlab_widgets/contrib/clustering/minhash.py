@@ -47,7 +47,8 @@ def minhash(owner: Tensor, tokens: Tensor, clients: int, hashes: int, key: Tenso
     for some in chunks_of(hashes, max(1, AT_ONCE // len(pairs))):
         # Positive floats are ordered as their bits are: with the token beneath them, the least names the winner.
         tickets = (times[some].index_select(1, which) / counts).view(torch.int32).long() << 32 | which
-        found[holders, some] = kinds[np.minimum.reduceat(tickets.numpy(), first, axis=1).T & 0xFFFFFFFF]
+        winners = np.minimum.reduceat(tickets.numpy(), first, axis=1).T & 0xFFFFFFFF
+        found[torch.as_tensor(holders), some] = kinds[torch.as_tensor(winners)]
     return found
 
 

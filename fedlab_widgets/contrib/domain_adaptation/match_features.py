@@ -100,4 +100,4 @@ def discrepancy(a: Tensor, b: Tensor, share: Tensor) -> Tensor:
     near = [(-apart / wide.clamp(min=1e-12)[:, None, None]).exp()]
     while len(near) < KERNELS:
         near.append(near[-1].square())   # half as wide
-    return (counts[:, None] @ sum(near) @ counts[:, :, None]).flatten()
+    return (counts[:, None] @ sum(near[1:], near[0]) @ counts[:, :, None]).flatten()

@@ -76,8 +76,9 @@ class ClickLogGossip(fl.Recommender):
         logs, own, known = self._logs(world)[:round], users.numpy(), held.cpu().numpy().copy()
         known[np.arange(len(own)), own] = 0
         own_clicks, own_queries = (sum(kind[1:], kind[0])[own] for kind in zip(*logs, strict=True))
-        common, queries = (sum((own_log @ log[kind].T).multiply(known > i) for i, log in enumerate(logs)).toarray()
-                           for kind, own_log in enumerate((own_clicks, own_queries)))
+        overlaps = ([(own_log @ log[kind].T).multiply(known > i) for i, log in enumerate(logs)]
+                    for kind, own_log in enumerate((own_clicks, own_queries)))
+        common, queries = (sum(each[1:], each[0]).toarray() for each in overlaps)
         union = own_clicks.sum(1)[:, None] + _entries(world, known, self.shares()) - common
         similarity = (queries + common**2) / np.maximum(union, 1)
         similarity /= np.maximum(similarity.max(1, keepdims=True), np.finfo(float).tiny)

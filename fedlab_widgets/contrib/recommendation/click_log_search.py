@@ -48,7 +48,7 @@ class ClickLogSearch(ClickLogGossip):
         item = world.shards.y.cpu()[world.shards.offsets[peer] + place]
         (query, matches), share = _queries(world, peer, item), place * self.growth // count[peer]
         first = torch.zeros(len(peer), dtype=torch.bool)   # a peer's repeated query counts once
-        first[np.unique(peer * len(matches) + query, return_index=True)[1]] = True
+        first[torch.as_tensor(np.unique(peer * len(matches) + query, return_index=True)[1])] = True
 
         def matrix(column: Tensor, width: int, chosen: Tensor) -> csr_array:
             return csr_array((np.ones(int(chosen.sum())), (peer[chosen], column[chosen])), (world.clients, width))

@@ -40,8 +40,8 @@ def graph_buckets(graph: csr_array, rows: int) -> np.ndarray:
     try:
         from sknetwork.clustering import Louvain
     except ImportError:
-        raise fl.BadInput("net.hashing = 'graph' needs scikit-network, which has no wheels for Python 3.14; run pip "
-                          "install scikit-network (needs a C++ compiler), use Python 3.13, or set net.hashing to "
+        raise fl.BadInput("net.hashing = 'graph' needs scikit-network, which has no wheels from Python 3.14 on; run "
+                          "pip install scikit-network (needs a C++ compiler), or set net.hashing to "
                           "'frequency'") from None
     edges, unseen = csr_matrix(graph), graph.sum(0) == 0
     low, high = RESOLUTIONS

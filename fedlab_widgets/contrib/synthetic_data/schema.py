@@ -147,6 +147,7 @@ def _table_columns(data: Data, bins: int, bounds: Bounds) -> Iterator[Column]:
 
 def _binned(column: Column, given: Sequence[float], bins: int, whole: bool, mean: float, deviation: float) -> Column:
     """The column with `bins` equal bins between two bounds, or with the given edges; features are standardised."""
+    levels: list[float]
     if whole:   # a bin holds the integers from its edge up to the next, exclusive
         low, end = math.ceil(given[0]), math.floor(given[-1]) + 1
         if low >= end:

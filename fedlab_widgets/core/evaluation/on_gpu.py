@@ -11,7 +11,7 @@ from contextlib import suppress
 from functools import partial
 from itertools import accumulate, chain
 from operator import itemgetter
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import torch
 from torch import Tensor
@@ -30,7 +30,6 @@ from ..user_code.fingerprint import is_user_code
 from ..world import World, seed_of
 from .blocks import Batch, Block, Evaluator, run_lengths
 
-T = TypeVar("T")
 MEMORY, MOST_SAMPLES = 2**31, 8192   # of one pass
 # Estimated bytes of activations per input value, per token, per token of a language model, and per output value.
 PER_VALUE, PER_TOKEN, PER_PREDICTED_TOKEN, PER_OUTPUT = 2**8, 2**15, 2**20, 2**4
@@ -58,7 +57,7 @@ class PassSize:
         outputs = max(y.shape[1:].numel() * (data.outputs if data.kind == "segmentation" else 1), data.outputs)
         return max(1, min(self.most, self.memory // max(*costs, PER_OUTPUT * outputs, 1)))
 
-    def map(self, work: Callable[[slice], T], ends: Sequence[int], size: int, divide: bool = False) -> Iterator[T]:
+    def map[T](self, work: Callable[[slice], T], ends: Sequence[int], size: int, divide: bool = False) -> Iterator[T]:
         """Cover blocks that end at `ends` with passes of up to `size` samples. A pass that fails is halved, but a block
         is divided only with `divide` or if memory ran out."""
         start = 0

@@ -47,9 +47,9 @@ class _CurrentGenerator:
 class _RandomModule(ModuleType):
     """Gives all other code a real generator, since torch's operators accept nothing else."""
 
-    @property
-    def default_generator(self) -> torch.Generator:
-        return _current()
+    def __getattribute__(self, name: str) -> Any:
+        # A property would not do: the interpreter reads a module's variables directly in code that runs often.
+        return _current() if name == "default_generator" else super().__getattribute__(name)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return import_module, (self.__name__,)   # cloudpickle knows modules only by their exact type

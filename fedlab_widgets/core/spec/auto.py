@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import BaseModel, Field, model_validator
 from pydantic.fields import FieldInfo
@@ -16,7 +16,6 @@ from pydantic.fields import FieldInfo
 AUTO = "auto"
 AUTO_NAMES = "_auto"  # the key of these fields' names, in a spec's `vars` and in the dictionaries that edits work on
 USUALLY_EMPTY = "usually_empty"  # the flag of a field that is "auto" by default, and is listed only if it gets a value
-S = TypeVar("S", bound=BaseModel)
 
 
 def auto_field(default: Any, json_schema_extra: dict[str, Any] | None = None, **options: Any) -> Any:
@@ -79,7 +78,7 @@ def written_alike(one: Any, other: Any) -> bool:
     return ours.keys() == theirs.keys() and all(written_alike(ours[name], theirs[name]) for name in ours)
 
 
-def set_auto(spec: S, names: Iterable[str]) -> S:
+def set_auto[S: BaseModel](spec: S, names: Iterable[str]) -> S:
     """Record which fields of a new spec are "auto". An empty alternative, such as `epochs` beside `steps`, is not."""
     values = vars(spec)
     values.pop(AUTO_NAMES, None)
@@ -89,12 +88,12 @@ def set_auto(spec: S, names: Iterable[str]) -> S:
     return spec
 
 
-def with_auto(spec: S, names: Iterable[str]) -> S:
+def with_auto[S: BaseModel](spec: S, names: Iterable[str]) -> S:
     """A copy in which these fields, and no others, are "auto"."""
     return set_auto(spec.model_copy(), names)
 
 
-def with_computed(spec: S, **values: Any) -> S:
+def with_computed[S: BaseModel](spec: S, **values: Any) -> S:
     """A copy with other values, in which the same fields are "auto"."""
     return set_auto(spec.model_copy(update=values), auto_names(spec))
 
@@ -105,7 +104,7 @@ def auto_validator() -> Any:
     return model_validator(mode="wrap")(method)
 
 
-def _validate(cls: type[S], fields: Any, validate: Callable[[Any], S]) -> S:
+def _validate[S: BaseModel](cls: type[S], fields: Any, validate: Callable[[Any], S]) -> S:
     """Validate the arguments of a spec, among which "auto" may stand for a value."""
     if not isinstance(fields, dict) or not auto_fields(cls):
         return validate(fields)

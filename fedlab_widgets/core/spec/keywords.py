@@ -6,12 +6,10 @@ import difflib
 import functools
 import inspect
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from .aliases import UnknownKeyword, may_be_alias, our_keywords
 from .synonyms import keyword_hint, paths_called
-
-Function = TypeVar("Function", bound=Callable[..., Any])
 
 
 def refuse_unknown(function: Callable[..., object], unknown: Mapping[str, Any], *forwarded: str) -> None:
@@ -31,7 +29,7 @@ def refuse_unknown(function: Callable[..., object], unknown: Mapping[str, Any], 
         raise UnknownKeyword(". ".join(problems).replace("?.", "?")) from None
 
 
-def keyword_hints(*forwarded: str) -> Callable[[Function], Function]:
+def keyword_hints[Function: Callable[..., Any]](*forwarded: str) -> Callable[[Function], Function]:
     """Decorate a function so that it takes exact synonyms, and `refuse_unknown` words Python's error for other names.
 
     The function takes `forwarded` through `**options`.

@@ -5,15 +5,13 @@ from __future__ import annotations
 import inspect
 from inspect import Parameter, Signature
 from types import NoneType, UnionType
-from typing import Annotated, Any, Literal, TypeVar, Union, get_args, get_origin
+from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
 from .aliases import main_field
 from .auto import declared_default
-
-_Public = TypeVar("_Public")
 
 
 class _Unquoted(str):
@@ -44,7 +42,7 @@ def spec_signature(cls: Any) -> Signature:
     return Signature([*positional, *parameters.values()])
 
 
-def with_plain_signature(value: _Public) -> _Public:
+def with_plain_signature[Public](value: Public) -> Public:
     """Give a function, or the constructor of a class that is no spec, a plain signature. Returns the same object."""
     function: Any = value
     if isinstance(value, type) and not issubclass(value, BaseModel):

@@ -9,10 +9,9 @@ import inspect
 import textwrap
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 FOLDER = Path(__file__).with_name("plain_versions")
-_Class = TypeVar("_Class", bound=type)
 
 
 class PlainVersion(NamedTuple):
@@ -25,9 +24,9 @@ class PlainVersion(NamedTuple):
 PLAIN_VERSIONS: dict[type, PlainVersion] = {}   # by the exact class, because a subclass is another algorithm
 
 
-def plain_version(file: str, **renamed: str) -> Callable[[_Class], _Class]:
+def plain_version[Class: type](file: str, **renamed: str) -> Callable[[Class], Class]:
     """Declare that a class equals the code in `plain_versions/<file>.py`, and add that code to its docstring."""
-    def declare(cls: _Class) -> _Class:
+    def declare(cls: Class) -> Class:
         text = (FOLDER / f"{file}.py").read_text(encoding="utf-8")
         PLAIN_VERSIONS[cls] = PlainVersion(text, renamed)
         description, heading, references = inspect.cleandoc(cls.__doc__ or "").partition("\n\nReferences:")

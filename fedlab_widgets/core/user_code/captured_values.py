@@ -12,19 +12,28 @@ from functools import cached_property, partial
 from importlib.util import find_spec
 from itertools import pairwise
 from types import CodeType, FunctionType, MethodType, ModuleType
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import numpy as np
 from torch import Tensor, nn, strided
 
 from ..spec.auto import with_auto
 from ..spec.part import Spec, parts_in
-from .fingerprint import HOOKS, MODULE_INTERNALS, SCALARS, _cells, _Hasher, _instructions, _names, is_user_code
+from .fingerprint import (
+    HOOKS,
+    MODULE_INTERNALS,
+    SCALARS,
+    _cells,
+    _functions,
+    _Hasher,
+    _instructions,
+    _names,
+    is_user_code,
+)
 from .outside_state import Variable, _variables
 from .state_sample import attributes
 from .user_objects import UserObject, is_custom_class
 
-K = TypeVar("K")
 MAX_MEMBERS = 256        # a larger dictionary has one digest
 MAX_ELEMENTS = 2**27     # a larger array is only sampled
 DESCRIPTORS = (property, cached_property, staticmethod, classmethod)
@@ -40,7 +49,7 @@ class Value(NamedTuple):
     unchecked: bool = False   # whether it could not be read in full
 
 
-def captured_values(specs: Mapping[K, Spec]) -> dict[K, dict[str, Value]]:
+def captured_values[K](specs: Mapping[K, Spec]) -> dict[K, dict[str, Value]]:
     """For each spec, what its user code reaches at this moment, by description. Shared code is read once."""
     read, found = dict[tuple[str, int], dict[str, Value]](), {key: dict[str, Value]() for key in specs}
     for key, spec in specs.items():
@@ -125,7 +134,7 @@ class _Reader(_Hasher):
             yield value.__qualname__, *(each for each in held if isinstance(each, (*SCALARS, FunctionType, partial)))
         elif isinstance(value, type) and _is_own(value):
             yield value.__name__, value.__bases__, self._place(value)
-            yield from sorted(item for item in vars(value).items() if isinstance(item[1], FunctionType))
+            yield from sorted(_functions(value).items())
         elif isinstance(value, partial):
             yield value.func, self._place(value)
         elif isinstance(value, Tensor) and value.layout != strided:

@@ -48,19 +48,21 @@ def copy_module(module: nn.Module, tensors: Mapping[str, Tensor] | None = None,
         else:
             memo[id(tensor)] = _parameter(tensors[name] if name in tensors else tensor.detach().clone(), tensor)
     layers = {id(layer): layer for layer in module.modules()}
-    rebound: list[CellType] = []
+    closures: dict[int, FunctionType] = {}
     for value in (value for layer in layers.values() for value in _attributes(layer)):
         if isinstance(value, Tensor) and not value.is_leaf:   # left by pruning, weight_norm or a forward hook
             memo.setdefault(id(value), value.detach().clone())
         elif isinstance(value, FunctionType) and value.__closure__:
-            memo[id(value)] = _with_own_cells(value, layers, rebound)
+            closures[id(value)] = value
     for value in (value for layer in layers.values() for value in vars(layer).values()):
         if type(value) in (OrderedDict, set) and not value:   # a dozen tables of hooks, on which deepcopy is slow
             memo[id(value)] = type(value)()
     copy = deepcopy(module, memo)
-    for cell in rebound:
-        cell.cell_contents = memo[id(cell.cell_contents)]
-    for original, layer in zip(layers.values(), copy.modules(), strict=True):
+    copies = dict(zip(layers, copy.modules(), strict=True))
+    rebound = {key: _with_own_cells(function, copies) for key, function in closures.items()}
+    for original, layer in zip(layers.values(), copies.values(), strict=True):
+        if rebound and layer is not original:   # deepcopy shares functions, whatever the memo says
+            _replace_attributes(layer, rebound)
         if hasattr(layer, "__deepcopy__"):   # as in TorchScript, it may have ignored the memo
             for name, held in (*original._parameters.items(), *original._buffers.items()):
                 if held is not None:
@@ -111,14 +113,26 @@ def _attributes(layer: nn.Module) -> Iterator[Any]:
             yield value
 
 
-def _with_own_cells(function: FunctionType, layers: Mapping[int, nn.Module], rebound: list[CellType]) -> FunctionType:
-    """A hook or lambda that closes over `self` must see the copy. Its new cells are appended to `rebound`."""
+def _replace_attributes(layer: nn.Module, new: Mapping[int, Any]) -> None:
+    """Replace the values that `_attributes` yields, by their `id`."""
+    attributes = vars(layer)
+    for name, value in attributes.items():
+        if id(value) in new:
+            attributes[name] = new[id(value)]
+        elif isinstance(value, dict):
+            value.update({key: new[id(item)] for key, item in value.items() if id(item) in new})
+        elif isinstance(value, (list, tuple)) and new.keys() & map(id, value):
+            make = getattr(value, "_make", type(value))   # named tuples take no iterable
+            attributes[name] = make(new.get(id(item), item) for item in value)
+
+
+def _with_own_cells(function: FunctionType, copies: Mapping[int, nn.Module]) -> FunctionType:
+    """A hook or lambda that closes over `self` must see the copy. `copies` are by the `id` of their originals."""
     cells = list(function.__closure__ or ())
     for i, cell in enumerate(cells):
         with suppress(ValueError):   # a variable that is not assigned yet
-            if id(cell.cell_contents) in layers:
-                cells[i] = CellType(cell.cell_contents)
-                rebound.append(cells[i])
+            if id(cell.cell_contents) in copies:
+                cells[i] = CellType(copies[id(cell.cell_contents)])
     copy = FunctionType(function.__code__, function.__globals__, function.__name__, function.__defaults__, tuple(cells))
     copy.__kwdefaults__ = function.__kwdefaults__
     vars(copy).update(vars(function))

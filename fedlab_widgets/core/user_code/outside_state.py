@@ -18,7 +18,7 @@ from .state_sample import Sampler, attributes
 from .user_function import UserFunction
 from .user_objects import UserObject, is_custom_class
 
-Steps = Generator[tuple[Event, Any], None, None]
+Steps = Generator[tuple[Event, Any]]
 ADVICE = ("It is not reset between runs, saved in checkpoints or counted in bytes, so results can depend on earlier "
           "runs. Keep state in server.state or client.state of an fl.Method, and record values with server.log or as "
           "returned metrics")

@@ -10,7 +10,7 @@ import warnings
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, ClassVar, Self, TypeVar
+from typing import Any, ClassVar, Self
 from weakref import WeakValueDictionary
 
 from pydantic import Field, PrivateAttr
@@ -22,7 +22,6 @@ from ..spec.spec_text import Call, keyword_texts, non_default_fields
 from .fingerprint import code_fingerprint, fingerprint
 from .redefinitions import outdated
 
-S = TypeVar("S", bound=Spec)
 MAX_LISTED = 8   # objects per slot that menus offer; each stays in memory
 # Begins the fingerprint of a part's class. Those of other formats cover other attributes, and cannot be compared.
 CLASS_FORMAT = "2:"
@@ -190,7 +189,7 @@ def known(slot: str) -> list[UserObject]:
     return list(_LISTED.get(slot, {}).values())
 
 
-def map_objects(spec: S, change: Callable[[UserObject], UserObject]) -> S:
+def map_objects[S: Spec](spec: S, change: Callable[[UserObject], UserObject]) -> S:
     """A spec with `change` applied to every wrapped object in it."""
     def visit(value: Any) -> Any:
         if isinstance(value, UserObject):
@@ -204,7 +203,7 @@ def map_objects(spec: S, change: Callable[[UserObject], UserObject]) -> S:
     return spec.model_copy(update={name: visit(getattr(spec, name)) for name in type(spec).model_fields})
 
 
-def refreshed(spec: S) -> S:
+def refreshed[S: Spec](spec: S) -> S:
     """A spec whose fingerprints describe its objects as they are now.
 
     Raises BadInput for code that was redefined under the same name, since either version may be meant.

@@ -9,13 +9,10 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations
 from os.path import commonprefix
-from typing import TypeVar
 
 from ...runs.store.answer_sheet import FILE, AnswerSheet
 from ...runs.store.run_list import BEGAN, Listed
 from .hand_in_files import ARCHIVE, Parts
-
-K = TypeVar("K")
 
 
 @dataclass(frozen=True, eq=False)
@@ -143,7 +140,7 @@ def _people_in(group: Sequence[Work], homes: dict[Work, Parts], place: str) -> I
             yield Person(called, place, own)
 
 
-def _grouped(work: Iterable[Work], key: Callable[[Work], K]) -> Iterable[tuple[K, list[Work]]]:
+def _grouped[K](work: Iterable[Work], key: Callable[[Work], K]) -> Iterable[tuple[K, list[Work]]]:
     groups = defaultdict(list)
     for one in work:
         groups[key(one)].append(one)

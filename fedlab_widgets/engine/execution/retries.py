@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from ...core.errors import BadInput
 from ...core.machine import short_of_memory
@@ -17,8 +17,6 @@ from .executors import PlaceLost
 if TYPE_CHECKING:
     from ..driver import Driver
     from ..plan import Plan
-
-T = TypeVar("T")
 
 
 class Abandoned(Interrupted):
@@ -37,7 +35,7 @@ def irreversible() -> Iterator[None]:
         raise
 
 
-def with_plain_fallback(driver: Driver, number: int, work: Callable[[], T]) -> T:
+def with_plain_fallback[T](driver: Driver, number: int, work: Callable[[], T]) -> T:
     """Run `work`. If an optimised path fails on a GPU in the driver's first round, use plain PyTorch from then on.
 
     Args:

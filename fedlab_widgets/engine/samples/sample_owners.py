@@ -48,7 +48,8 @@ def _person_by_person(partition: Partition, data: Data, key: Tensor) -> Tensor:
     rows = rows[seeds.permutations(seeds.fold(key, -4), len(rows))]
     if data.hashes is not None:  # that order depends on the other persons
         rows = rows[data.group[rows].argsort(stable=True)]
-    _, first, person = np.unique(data.ids[rows].numpy(), return_index=True, return_inverse=True)
+    _, *places = np.unique(data.ids[rows].numpy(), return_index=True, return_inverse=True)
+    first, person = map(torch.as_tensor, places)
     owner = torch.full((len(data.y),), -1)
     owner[rows] = partition.assign(_selected(data, rows[first]), key)[person]
     return owner

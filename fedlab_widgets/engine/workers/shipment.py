@@ -118,7 +118,7 @@ def _state(function: FunctionType) -> Iterator[Any]:
 def _reopened(array: np.memmap) -> Any:
     if array.mode != "r" or not isinstance(array.base, mmap.mmap):
         raise StaysHere("your data include a memory-mapped array that is writable or a slice")
-    return np.memmap, (array.filename, array.dtype, "r", array.offset, array.shape, "CF"[np.isfortran(array)])
+    return np.memmap, (array.filename, array.dtype, "r", array.offset, array.shape, "CF"[array.flags.fnc])
 
 
 def process_settings() -> dict[str, Any]:

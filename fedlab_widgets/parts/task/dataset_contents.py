@@ -148,7 +148,7 @@ class Contents:
             found = np.concatenate([splits.sample_hashes(*map(as_array, batch)) for batch in batches])
         if self.request.split_by_id is True:
             return found
-        contents = np.column_stack([found.view(np.int64), self.group[rows]])
+        contents = np.column_stack([found.view(np.int64), self.group.numpy()[rows]])
         return row_hashes(contents, owners=self.samples.client)
 
     @property

@@ -129,7 +129,7 @@ def _checked_schema(choices: Mapping[str, Any]) -> Schema:
 def _options(schema: Schema, choices: Mapping[str, Any]) -> Options:
     """An argument of the reader replaces the schema's field of the same name."""
     own = {key: value for key, value in choices.items() if key not in (*READ, *STATED, *UNDECLARED)}
-    declared = {"metrics": schema.metrics or None, "positive": schema.positive}
+    declared: dict[str, Any] = {"metrics": schema.metrics or None, "positive": schema.positive}
     return Options(schema.kind, **declared | {key: value for key, value in own.items() if value is not None})
 
 

@@ -127,7 +127,7 @@ def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, te
     marking, is_marked, marking_notes = validation_column(table, used, test, 0 if _is_one(validation) else validation)
     split, mask, split_notes = split_column(table, used, test, validated=is_marked)
     notes += [*marking_notes, *split_notes]
-    if is_marked is not None:
+    if marking is not None and is_marked is not None:
         log, pairs = log[~is_marked[log.index]], log.loc[is_marked[log.index], ["user", "item"]]
     if separate:
         other = _table("test", test, reading)
@@ -179,10 +179,11 @@ def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, te
         rows["validation"] = validated
     stored = task_of(rows, {"y": ()}, title, keep_rows)
     arguments = roles | {"test": test, "validation": validation, "name": name} | reading
-    task = Interactions(**dict(stored) | {
+    fields: dict[str, Any] = dict(stored) | {
         "kind": "other", "metrics": ("loss",), "width": len(items), "k": k,
         "validation": 0 if validated.any() else validation, "validation_samples": int(validated.sum()),
-        "primary_metric": primary_metric, "made_by": _call(source, arguments)})
+        "primary_metric": primary_metric, "made_by": _call(source, arguments)}
+    task = Interactions(**fields)
     read_from(task, source, test, validation)
     again = partial(from_interactions, source, user, item, time=time, name=title, **reading)
     if marking is not None:   # 0.9 trained on the marked rows

@@ -5,12 +5,10 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from ...readers import splits
 from .arrays import Arrays
-
-Task = TypeVar("Task", bound=Arrays)
 
 
 class Origin(NamedTuple):
@@ -23,7 +21,7 @@ class Origin(NamedTuple):
 _ORIGINS: dict[tuple[str, str], Origin] = {}   # holds no task, which would keep its samples in memory
 
 
-def read_from(task: Task, *sources: Any) -> Task:
+def read_from[Task: Arrays](task: Task, *sources: Any) -> Task:
     """Note the sources of a task, and return it. Each is a path, a collection of paths, or something else to ignore."""
     found = [each for source in sources for each in splits.entries(source)]
     _ORIGINS[task.sha256, task.made_by] = Origin(dict(task), _by_name(found))

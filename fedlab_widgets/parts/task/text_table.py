@@ -143,9 +143,10 @@ def _with_keys(table: SampleTable, corpus: Corpus, origin: np.ndarray, splitting
     given |= {name: pd.DataFrame([values[i] for i in origin[has_key]]) for name, values in corpus.keys.items()}
     keyed = with_keys(table.only(has_key), given["split_by_time"], given["split_by_id"])
     ((name, ranks),) = keyed.keys.items()
-    column: dict[str, Any] = {name.removesuffix("s"): np.pad(ranks, (0, (~has_key).sum()), constant_values=len(table))}
+    padding = 0, int((~has_key).sum())
+    column: dict[str, Any] = {name.removesuffix("s"): np.pad(ranks, padding, constant_values=len(table))}
     if keyed.hash is not None:
-        column["hash"] = np.pad(keyed.hash, (0, (~has_key).sum()))
+        column["hash"] = np.pad(keyed.hash, padding)
     if keyed.id_name is not None:
         column["id_name"] = np.array([*keyed.id_name, *map(corpus.held_out_ids.get, origin[~has_key])], dtype=object)
     return replace(table, **column, notes=keyed.notes)

@@ -133,6 +133,6 @@ def _packed(found: dict[str, Any]) -> Any:
         values = np.empty(0, dtype=np.float32)
     if values.ndim != 2 or not values.size or not np.isfinite(values).all():
         return "has samples in x that are not lists of numbers of one length"
-    if values.shape[1] != 28 * 28 or values.min() < 0 or values.max() > 1 or max(y) >= len(CHARACTERS):
+    if values.shape[-1] != 28 * 28 or values.min() < 0 or values.max() > 1 or max(y) >= len(CHARACTERS):
         return User(values, [str(int(c)) for c in y])
     return User(np.rint(values * 255).astype(np.uint8).reshape(-1, *SHAPE), [CHARACTERS[int(c)] for c in y])

@@ -82,7 +82,7 @@ def _is_ordered(times: Any) -> bool:
     """Whether most steps go one way, as they also do when series follow each other. In random order, half do."""
     steps = np.sign(np.diff(times.dropna().factorize(sort=True)[0]))
     moves, net = np.count_nonzero(steps), abs(steps.sum())
-    return len(steps) >= 20 and (net == moves > 1 or net > moves / 2 > 15)
+    return len(steps) >= 20 and bool(net == moves > 1 or net > moves / 2 > 15)
 
 
 def has_windows(columns: Sequence[Any] | np.ndarray) -> bool:

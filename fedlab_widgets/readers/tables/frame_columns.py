@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NotRequired
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NotRequired, TypedDict
 
 import numpy as np
-from typing_extensions import TypedDict  # pydantic checks those of `typing` from Python 3.12 on only
 
 from ...core.advice import advice
 from ...core.errors import BadInput

@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     import pandas as pd  # slow to import
 
 PARQUET = b"PAR1"
-# The group is atomic: a possessive quantifier on a group matches wrongly before Python 3.11.5.
 LIBSVM = re.compile(rb"(?>(\s*+(#.*+|[-+.\d]++)\s*?\n)*)\s*[-+\d][-+.,\deE]*[ \t]+(qid|\d+):[-+.\deE]+\s")   # its start
 
 

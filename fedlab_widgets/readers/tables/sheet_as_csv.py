@@ -13,7 +13,7 @@ from .table_limits import require_memory
 from .unpack_table import ZIP
 
 if TYPE_CHECKING:
-    from python_calamine import CalamineSheet
+    from python_calamine import CalamineSheet, CalamineWorkbook
 
 WORKBOOKS = (ZIP, b"\xd0\xcf\x11\xe0")   # how they begin: new ones, and old ones or those with a password
 ERROR = re.compile(r"#(?:N/A|DIV/0!|VALUE!|REF!|NAME\?|NUM!|NULL!)|Err:\d+")   # of formulas
@@ -39,7 +39,8 @@ def sheet_as_csv(source: Path | bytes, name: str, sheet: str | None = None,
             raise BadInput(f"sheet = {sheet!r} is not in {name}; its sheets are {', '.join(book.sheet_names)}")
         sheet = preferred if sheet is None and preferred in book.sheet_names else sheet
         shown = [s.name for s in book.sheets_metadata if s.visible == SheetVisibleEnum.Visible]
-        sheets = [book.get_sheet_by_name(each) for each in ([sheet] if sheet is not None else shown)]
+        names = shown if sheet is None else [sheet]
+        sheets = [_sheet(book, each) for each in names]
     except (CalamineError, OSError) as error:
         raise BadInput(f"{name} cannot be read as a workbook ({error}): it may be password-protected or damaged, or "
                        "have a stray cell far from the table; open it in a spreadsheet, and save the sheet as "
@@ -58,11 +59,29 @@ def sheet_as_csv(source: Path | bytes, name: str, sheet: str | None = None,
     return _csv(_rows(table)), notes, [each for each in shown if each != table.name]
 
 
+def _sheet(book: CalamineWorkbook, name: str) -> CalamineSheet:
+    from python_calamine import MergedCellsNotSupported
+
+    try:
+        return book.get_sheet_by_name(name, load_merged_cells=True)
+    except MergedCellsNotSupported:   # in OpenDocument
+        return book.get_sheet_by_name(name, load_merged_cells=False)
+
+
+def _merged(sheet: CalamineSheet) -> list[tuple[tuple[int, int], tuple[int, int]]]:
+    from python_calamine import MergedCellsNotSupported
+
+    try:
+        return sheet.merged_cell_ranges
+    except MergedCellsNotSupported:
+        return []
+
+
 def _rows(sheet: CalamineSheet) -> list[list[Any]]:
     """The cells of the table, without rows and columns that hold nothing of it."""
     rows: list[list[Any]] = sheet.to_python()
     (above, before), (last, end) = sheet.start or (0, 0), sheet.end or (0, 0)
-    for (top, left), (bottom, _) in sheet.merged_cell_ranges or ():
+    for (top, left), (bottom, _) in _merged(sheet):
         if above <= top <= last and before <= left <= end:
             for row in rows[top - above + 1:bottom - above + 1]:
                 row[left - before] = rows[top - above][left - before]

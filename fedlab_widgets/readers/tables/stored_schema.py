@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any, Literal, NotRequired
+from typing import Any, Literal, NotRequired, TypedDict
 
 from pydantic import TypeAdapter
-from typing_extensions import TypedDict  # pydantic checks those of `typing` from Python 3.12 on only
 
 from .frame_columns import LearntNumbers, LearntTexts
 

@@ -65,7 +65,8 @@ def _refuse_pooled_scales(task: Any, stored: Mapping[str, Any]) -> None:
     refused = REFUSED.format("the exact mean and standard deviation of each column without a declared scale")
     place = "the schema of a new study" if task.at_sites else "the schema"
     text = f"{refused} Declare all scales in {place}, and train again:\n\n{numbers_code(numbers)}\n\n{CHECK}"
-    raise Undeclared(text, Proposal(Schema(**dict(schema) | {"numbers": numbers}), []) if schema else None)
+    fields: dict[str, Any] = {**dict(schema or {}), "numbers": numbers}
+    raise Undeclared(text, Proposal(Schema(**fields), []) if schema else None)
 
 
 def _target_refusal(task: Any) -> BadInput:

@@ -91,7 +91,7 @@ class RoundPictures:
         circle = [*_clipping(found.clip, drawn)] if found.clip else []
         x, y = _axes(np.array([*ROOM * ends[:count + 2], *(at for mark in (disc, *circle) for at in _outline(mark))]))
         if spread and not disc:
-            disc = _disc(drawn[count]["end"], spread, colour="sky", opacity=0.16, rank=3,
+            disc = _disc(tuple(drawn[count]["end"]), spread, colour="sky", opacity=0.16, rank=3,
                          name=translate("honest spread"))
         marks = [*([disc] if disc else []), *circle, *_clients(found, drawn[:count]), *noise,
                  *_results(found, *drawn[count:count + 2]), Points([0], [0], size=7), *_breaks(ends[cut], y.limits[1]),

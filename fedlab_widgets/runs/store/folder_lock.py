@@ -13,7 +13,6 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import TypeVar
 
 from filelock import FileLock, Timeout
 
@@ -24,7 +23,6 @@ from .private_folder import OWNER_ONLY, ignore_in_git, make_folder
 WRITER, ABOUT_WRITER = ".writer.lock", ".about.lock"
 WAIT = 2.0   # seconds; `has_writer` in another process holds the lock for a moment
 STALE_PAUSES = (0.0, 0.1, 0.5, 2.0)   # seconds before each further attempt
-_Result = TypeVar("_Result")
 
 
 def new_folder(path: Path, numbered: bool = False, fill: Callable[[Path], object] | None = None,
@@ -82,7 +80,7 @@ def whole_folder(path: Path, numbered: bool = False, fill: Callable[[Path], obje
     return folder
 
 
-def despite_stale_handles(action: Callable[[], _Result]) -> _Result:
+def despite_stale_handles[Result](action: Callable[[], Result]) -> Result:
     """Repeat an action while NFS reports that another machine has replaced its file. Opening it again finds the new."""
     for pause in STALE_PAUSES:
         try:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 import sys
 from pathlib import Path
-from typing import TypeVar
 from urllib.parse import quote
 
 import ipywidgets as w
@@ -18,10 +17,9 @@ from .ipywidgets_7 import set_tooltip
 
 STATIC = Path(__file__).parents[1] / "static"
 EXPORT = "export default { render };"
-Shown = TypeVar("Shown", bound=w.DOMWidget)
 
 
-def explained(widget: Shown, *terms: str | Word, name: str = "") -> Shown:
+def explained[Shown: w.DOMWidget](widget: Shown, *terms: str | Word, name: str = "") -> Shown:
     """The widget, whose label or heading can be clicked to read what is said of the terms.
 
     terms: words of the glossary, paths of fields, or `Word`s of your own. name: what a `Word` is called. The page needs

@@ -75,7 +75,7 @@ def _training_samples(world: World, client: int) -> Section:
     rows = world.shards.offsets[client] + torch.arange(count)  # their order is random already
     if world.data.kind == "classification":  # the first of each class leads, so that a rare one is shown too
         labels = world.shards.y[rows].flatten().numpy()
-        is_first = np.isin(np.arange(count), np.unique(labels, return_index=True)[1])
+        is_first = torch.as_tensor(np.isin(np.arange(count), np.unique(labels, return_index=True)[1]))
         rows = torch.cat([rows[is_first], rows[~is_first]])
     inputs, targets = load(world, rows[:IMAGES])
     if world.data.target_std:

@@ -41,7 +41,8 @@ class FindingsFeed:
         if round is None or round >= record.last_round:
             round = record.last_round if is_training else None
         findings = Findings(Side(self._records[reference], reference.results), Side(record, own.results), own.claim)
-        found = findings.at(round, [own.criterion]) | {"against": reference.place}
+        found = findings.at(round, [own.criterion])
+        found["against"] = reference.place
         is_early = is_training and not min(found["rounds"])
         self._board.show_findings(own, [] if is_early else [found])
         pause = 0.0 if is_early else (time.thread_time() - began) / SHARE

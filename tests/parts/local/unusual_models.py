@@ -139,7 +139,7 @@ LOOPED = {
     "weight hook": with_weight_hook,
     "tensor attribute": lambda: Around(accumulating, total=torch.zeros(8)),
     "python's random": lambda: Around(lambda model, h: F.gelu(h) + 0 * random.random()),
-    "script": lambda: mlp(torch.jit.script(nn.Linear(6, 6))),
+    "script": lambda: mlp(torch.jit._script.script(nn.Linear(6, 6))),  # public before torch 2.16
     "max_norm": lambda: Text(tied=True, max_norm=0.5),
     "frequencies": lambda: Text(scale_grad_by_freq=True),
 }

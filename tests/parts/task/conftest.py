@@ -6,6 +6,7 @@ import json
 import socket
 import threading
 import time
+from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 
@@ -45,6 +46,7 @@ class Handler(BaseHTTPRequestHandler):
 @pytest.fixture
 def hub(tmp_path, monkeypatch):
     """The server, with empty caches. `files` maps paths to contents, and `fault` makes it misbehave."""
+    import huggingface_hub
     from huggingface_hub import constants
     from sklearn.datasets import _openml
 
@@ -57,8 +59,10 @@ def hub(tmp_path, monkeypatch):
     for name, value in {"ENDPOINT": server.url, "HF_HUB_CACHE": str(tmp_path / "hub"), "HF_HUB_OFFLINE": False,
                         "HUGGINGFACE_CO_URL_TEMPLATE": server.url + "/{repo_id}/resolve/{revision}/{filename}",
                         "HF_HUB_DISABLE_TELEMETRY": True, "HF_HUB_DISABLE_IMPLICIT_TOKEN": True,
-                        "DOWNLOAD_CHUNK_SIZE": 4096}.items():
+                        "HF_HUB_ETAG_TIMEOUT": 10, "DOWNLOAD_CHUNK_SIZE": 4096}.items():
         monkeypatch.setattr(constants, name, value)
+    metadata = partial(huggingface_hub.get_hf_file_metadata, timeout=10)   # its default was read from the environment
+    monkeypatch.setattr(huggingface_hub, "get_hf_file_metadata", metadata)
     for name, value in list(vars(_openml).items()):
         if isinstance(value, str) and value.startswith("https://"):
             monkeypatch.setattr(_openml, name, f"{server.url}/{value.split('/', 3)[3]}")
