@@ -13,8 +13,7 @@ from fedlab_widgets.experiments.recipes import BOOK
 from ..manual.bibliography import linked
 from .catalogue import SPECIALISED, setting, table
 from .measurements import Store, load
-from .scores import METRICS, rows, seeds
-from .verdicts import against, figures
+from .scores import METRICS, rows
 
 INDEX = "../gallery/README.md"  # relative to the manual
 FIRST_OF_OTHER_FIELDS = "Clients with different data"
@@ -31,25 +30,26 @@ def paper_index() -> Iterator[str]:
 
 
 def row(paper: Paper, store: Store) -> dict[str, str]:
-    claim, result, places = paper.claim, paper.result, []
+    source = paper.source and linked(paper.source, "../docs/reference/bibliography.md")
+    lines = [f"**{paper.name}**", source]
     if paper.notebook:
-        places.append(f"[Notebook]({paper.notebook})" + "†" * paper.is_core_only)
-    if paper.recipe:
-        page = "recipes.md" if paper.recipe in SPECIALISED else "../docs/methods.md"
-        places.append(f"Lab: [`{paper.recipe}`]({page}#{paper.recipe})")
-    if not paper.notebook:
+        lines.append(f"[Notebook]({paper.notebook})" + "†" * paper.is_core_only)
+        claim, result = paper.claim, paper.result
+    else:
         demonstration = demonstration_of(BOOK[paper.recipe])
-        claim, result = demonstration.claim, f"{measured(demonstration, store)} {result}".strip()
-    source = paper.source and f"<br>{linked(paper.source, '../docs/reference/bibliography.md')}"
-    return {"Paper": f"**{paper.name}**{source}", "Claim": claim, "Run it": "<br>".join(places), "Result": result}
+        claim, result = demonstration.claim, measured(demonstration, store)
+    if paper.recipe:
+        lines.append(f"Lab: [`{paper.recipe}`]({entry(paper.recipe)})")
+    return {"Paper": "<br>".join(filter(None, lines)), "Claim": claim, "Result": result}
+
+
+def entry(recipe: str) -> str:
+    page = "recipes.md" if recipe in SPECIALISED else "../docs/methods.md"
+    return f"{page}#{recipe}"
 
 
 def measured(demonstration: Demonstration, store: Store) -> str:
+    """The setting, and the first metric beside that of the strongest rival."""
     (own, rival, *_), metric = rows(demonstration, store), demonstration.metric_names[0]
-    count = len(seeds(demonstration, store))
-    sentences = [
-        f"{setting(demonstration)}, {count} seed{'s' * (count > 1)}",
-        f"{METRICS[metric].label}: {own.text(metric)}; {'; '.join(against(demonstration, store))}",
-        *(f"{label}: {first} against {second}" for label, first, second in figures(demonstration, own, rival)[1:2]),
-    ]
-    return ". ".join(sentences) + "."
+    figures = f"{own.text(metric)}, against {rival.text(metric)} for *{rival.label}*"
+    return f"{setting(demonstration)}. {METRICS[metric].label}: {figures}."

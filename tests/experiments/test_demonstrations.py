@@ -27,6 +27,7 @@ from ..api.measurements import load, measure
 
 GALLERY = Path(__file__).parents[2] / "notebooks" / "gallery"
 TUNED = [each for each in OF_PAPERS if each.grids]
+ATTACKED = [each for each in demonstrations() if each.experiment.attack]
 ADDED = ("upload", "download", "majority", "client_majority", "test_samples", "cpu_seconds")  # by `measure` alone
 NOISE = 0.005  # by which another processor may change a validation accuracy
 
@@ -45,7 +46,7 @@ def test_all_68_papers_have_a_recipe_or_a_notebook():
     for paper in papers().values():
         assert paper.source in ("", *works()) and paper.recipe in ("", *BOOK), paper.name
         assert (GALLERY / paper.notebook).is_file() if paper.notebook else paper.recipe, paper.name
-        assert bool(paper.claim) == bool(paper.notebook) <= bool(paper.result), paper.name
+        assert bool(paper.claim) == bool(paper.notebook) == bool(paper.result), paper.name
 
 
 @pytest.mark.slow
@@ -95,6 +96,27 @@ def test_a_part_without_a_scenario_borrows_a_demonstration_in_which_it_differs()
 def test_rivals_share_the_data_and_no_tuned_value_is_at_the_edge_of_its_grid():
     assert all(len({run.task for run in each.runs}) == 1 for each in demonstrations() if each.grids)
     assert all(len(neighbours) == 2 for each in TUNED for *_, neighbours in tuned_runs(each))
+
+
+def victims(demonstration):
+    """The runs that the attack is meant to harm: an attack's own, or a defence's rivals without their defence."""
+    if BOOK[demonstration.name].tag == BOOK["alie"].tag:
+        return [demonstration.experiment]
+    rivals = [e for e in demonstration.baselines.values() if e.attack]
+    undefended = [e for e in rivals if type(e.aggregate) in (fl.Mean, fl.Gossip)]
+    return undefended or [*dict.fromkeys(e.changed(aggregate=fl.Mean()) for e in rivals)]
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("demonstration", ATTACKED, ids=lambda each: each.name)
+def test_the_attack_does_harm(demonstration):
+    metric = demonstration.metric_names[0]
+    for e in victims(demonstration):
+        attacked = measure(e, 11)[metric]
+        if metric == "accuracy":
+            assert attacked <= measure(e.changed(attack=None), 11)[metric] - 0.05
+        else:  # the attackers' own goal
+            assert attacked >= 0.5
 
 
 @pytest.mark.release

@@ -9,6 +9,7 @@ import plotly.graph_objects as go
 from nbclient import NotebookClient
 from nbformat import NotebookNode
 
+import fedlab_widgets as fl
 from fedlab_widgets.course.folder import notebooks
 from fedlab_widgets.course.slides.run_notebook import ipc_config
 from fedlab_widgets.drawing.figure import Figure
@@ -32,6 +33,12 @@ def static(output: NotebookNode) -> NotebookNode:
     return output
 
 
+def state_version(note: NotebookNode, version: str) -> None:
+    """End the notebook with the version that saved its outputs."""
+    cell = nbformat.v4.new_markdown_cell(f"*The outputs above were saved with version {version}.*", id="saved-with")
+    note.cells = [*(each for each in note.cells if each.get("id") != cell.id), cell]
+
+
 def store_outputs(path: Path) -> None:
     note = nbformat.read(path, as_version=4)
     note.cells.append(nbformat.v4.new_code_cell("import time; print(round(time.process_time()), 'CPU seconds')"))
@@ -43,6 +50,7 @@ def store_outputs(path: Path) -> None:
             cell.outputs = [static(output) for output in cell.outputs   # without progress bars
                             if WIDGET not in output.get("data", {}) and output.get("data", {}).get("text/plain") != ""]
     note.metadata.pop("widgets", None)
+    state_version(note, fl.__version__)
     nbformat.write(note, path)
 
 

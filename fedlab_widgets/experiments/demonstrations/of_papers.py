@@ -154,8 +154,23 @@ FAULTY_WORKERS = {
     "rounds": 150,
     "evaluate": Evaluation(every=5),
 }
-# No attack applies to both rankings and weights, so each method faces one of its own.
-WEIGHTS_UNDER_ATTACK = sgd(epochs=2, batch=16) | {"attack": {"part": "fl.min_sum", "malicious": 0.2}}
+# The authors' clients: many small ones, of which a fifth are malicious.
+MANY_SMALL_CLIENTS = {
+    "task": "fl.mnist",
+    "partition.clients": 1000,
+    "clients_per_round": 25,
+    "net.of": MLP(hidden=(128,)),
+    "local.batch": 8,
+    "rounds": 60,
+    "evaluate": Evaluation(every=5),
+}
+
+
+def averaging(lr: float, aggregate: dict[str, Any], attack: dict[str, Any]) -> dict[str, Any]:
+    """No attack applies to both rankings and weights, so each of FRL's rivals faces the one that the authors use."""
+    training = sgd(lr=lr, epochs=2, batch=8, momentum=0.9)
+    return training | {"aggregate": aggregate, "attack": attack | {"malicious": 0.2}}
+
 
 ROBUSTNESS = [
     *paper(
@@ -174,12 +189,13 @@ ROBUSTNESS = [
         "frl",
         "Voting on the ranks of weights resists poisoning better than robust averaging does.",
         {
-            "Trimmed mean": rate(0.3, WEIGHTS_UNDER_ATTACK | {"aggregate": {"part": "fl.trimmed_mean", "f": 4}}),
-            "Multi-Krum": rate(0.3, WEIGHTS_UNDER_ATTACK | {"aggregate": {"part": "fl.krum", "f": 4, "select": 12}}),
+            "Multi-Krum": averaging(0.03, {"part": "fl.krum", "f": 5, "select": 13}, {"part": "fl.min_sum"}),
+            "Trimmed mean": averaging(0.003, {"part": "fl.trimmed_mean", "f": 8}, {"part": "fl.alie", "z": 5.0}),
         },
         WITH_BYTES,
+        setting=MANY_SMALL_CLIENTS,
         own=rate(0.3, {"attack": {"part": "fl.reverse_ranks", "malicious": 0.2}}),
-        label="4 of 20 clients malicious, with an attack for each method",
+        label="25 of 1,000 clients, a fifth malicious, with an attack for each method",
         grids=BY_RATE,
     ),
     *paper(

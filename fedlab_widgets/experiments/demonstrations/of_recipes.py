@@ -139,7 +139,11 @@ ATTACKS = [
     *demonstrate("fedbuff-trimmed-mean", ROBUST, {"Mean": {"aggregate": BUILT_IN["fedbuff"].experiment.aggregate}}),
     *demonstrate("fedkseed-trimmed-mean", ROBUST, {"Mean": {"aggregate": "fl.mean"}}),
     *demonstrate(
-        "alie inner-product min-max min-sum mimic boosting free-rider", HARMFUL, {"No attack": {"attack": None}}
+        "alie inner-product min-max min-sum mimic boosting free-rider",
+        HARMFUL,
+        {"No attack": {"attack": None}},
+        setting={"partition.alpha": 0.1, "attack.malicious": 0.3},  # they hide among honest updates that differ
+        label="3 of 10 clients malicious, under strong label skew",
     ),
     # An attack that poisons nothing still records how often the trigger works.
     *demonstrate(
