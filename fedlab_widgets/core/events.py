@@ -198,17 +198,19 @@ class Warned(Event):
     caveat: str = ""           # the kind of `Caveat`, if the warning qualifies the run's privacy guarantee
     note: str = ""             # the subject of a `Note`, which needs no action; empty for a warning
     fix: str = field(default="", repr=False, compare=False)   # the advice that ends the text, if that was a `Problem`
-    measured: ClassVar = ("fix",)   # earlier versions did not record it
-    optional: ClassVar = ("mark", "caveat", "note", "fix")
+    paths: tuple[str, ...] = field(default=(), repr=False, compare=False)   # … and the settings at fault
+    measured: ClassVar = ("fix", "paths")   # earlier versions did not record them
+    optional: ClassVar = ("mark", "caveat", "note", "fix", "paths")
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "fix", self.fix or Problem.of(self.text).fix)
+        object.__setattr__(self, "paths", tuple(self.paths or Problem.of(self.text).paths))
         object.__setattr__(self, "text", str(self.text))
 
     @property
     def problem(self) -> Problem:
         """The text, divided into the finding and its fix."""
-        return Problem(self.text.removesuffix(f"; {self.fix}"), self.fix)
+        return Problem(self.text.removesuffix(f"; {self.fix}"), self.fix, self.paths)
 
     @property
     def topic(self) -> str:

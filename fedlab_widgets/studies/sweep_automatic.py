@@ -9,7 +9,6 @@ from ..parts.local.private_sgd import PrivateSGD
 from ..parts.local.sgd import SGD
 
 Values = dict[tuple[str, ...], float]  # of one setting, by the combinations in which it is automatic
-ADJUSTED = "Automatic"  # begins each note
 MOST_LISTED = 8  # a caption gives the range of more values, which the tables list
 
 
@@ -35,7 +34,7 @@ def automatic_notes(automatic: Mapping[str, Values], axes: Sequence[str]) -> Ite
         text = "; ".join(f"{value:g} for {name}" for name, value in listed.items())
         if len(listed) > MOST_LISTED:
             text = f"from {min(listed.values()):g} to {max(listed.values()):g}"
-        yield f"{ADJUSTED} {setting_label(path, inline=True)}, by {deciding}: {text}."
+        yield f"Automatic {setting_label(path, inline=True)}, by {deciding}: {text}."
 
 
 def mechanism_notes(mechanisms: Mapping[tuple[str, ...], str], axes: Sequence[str]) -> Iterator[str]:

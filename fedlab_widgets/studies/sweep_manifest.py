@@ -29,7 +29,7 @@ from .compare import SELECTED_MODELS
 from .sweep_automatic import automatic_notes, differing_values, mechanism_notes
 from .sweep_methods import METHOD
 from .sweep_record import ENDED, SELECTED, RunRecord
-from .sweep_results import INCOMPLETE, Sweep
+from .sweep_results import Sweep
 from .sweep_table import MARK, Names
 
 MECHANISM = "_mechanism"   # a key of each row that `Sweep.data` leaves out
@@ -106,11 +106,12 @@ class Manifest(BaseModel):
         data = data.drop(columns=["warnings", ORIGIN, MECHANISM], errors="ignore")
         for at, (setting, values) in enumerate(self.tuned.items() if rows else (), len(self.axes)):
             data.insert(at, setting, [values[place[tuple(row[axis] for axis in self.axes)]] for row in rows])
-        notes = (*(f"{MARK} {name} {mark}." for name, mark in marks.items()), *self.notes)
+        footnotes = [f"{MARK} {name} {mark}." for name, mark in marks.items()]
         automatic = differing_values({each.names: each.automatic for each in self.combinations if each.folder})
         mechanisms = {tuple(row[axis] for axis in self.axes): row[MECHANISM] for row in rows if row[MECHANISM]}
         titles = [self.titles.get(axis, axis) for axis in self.axes]
-        notes = (*notes, *automatic_notes(automatic, titles), *mechanism_notes(mechanisms, titles))
+        adjusted = [*automatic_notes(automatic, titles)]
+        notes = (*footnotes, *self.notes, *adjusted, *mechanism_notes(mechanisms, titles))
         if any(mixed):
             notes = (*notes, MIXED)
         text = self.text
@@ -121,7 +122,7 @@ class Manifest(BaseModel):
         return Sweep(experiment, self.axes, self.seeds, data if marks else data.drop(columns="marks", errors="ignore"),
                      path, self.metric, self.headlines, self.private, notes, marks=marks, shared=self.shared,
                      titles=self.titles, text=text, warnings=self.warnings(rows), _automatic=automatic,
-                     trials=pd.DataFrame(self.trials) if self.trials else None)
+                     trials=pd.DataFrame(self.trials) if self.trials else None, _curve_notes=(*footnotes, *adjusted))
 
     def warnings(self, rows: list[dict[str, Any]]) -> dict[str, tuple[str, ...]]:
         """Each distinct warning of these runs, with the combinations that gave it."""
@@ -145,9 +146,10 @@ class Manifest(BaseModel):
         sweep = self.model_copy(update=restored).results(path, experiment, rows)
         if missing:
             some = [f"{' with '.join(names)}, seed {seed} ({state})" for (names, seed), state in missing.items()]
-            note = (f"{INCOMPLETE} {len(missing):,} of {len(rows) + len(missing):,} runs are missing and left out: "
+            note = (f"Incomplete: {len(missing):,} of {len(rows) + len(missing):,} runs are missing and left out: "
                     f"{'; '.join(some[:3])}{'; and others' * (len(some) > 3)}.")
-            sweep = replace(sweep, missing=missing, text="", notes=(note, *sweep.notes))
+            sweep = replace(sweep, missing=missing, text="", notes=(note, *sweep.notes),
+                            _curve_notes=(note, *sweep._curve_notes))
         return sweep
 
 

@@ -17,7 +17,7 @@ from ..core.notes import Note
 from ..core.spec.full_text import full_text
 from ..core.spec.guarantee import NOT_THE_MODEL, ONLY_SHARED, WITHOUT_NOISE, Caveat, Guarantee
 from ..drawing.chart import last_of
-from ..runs.notices import Notices, is_note
+from ..runs.notices import Notices
 from ..runs.privacy.privacy_guarantees import guarantee_notes, guarantees_of
 from ..runs.report.run_metrics import NO_METRICS, TOTALS, Metric, _curves, curve, final_values, guarantee
 from ..runs.run import Run
@@ -113,7 +113,7 @@ def _reported(run: Run) -> dict[str, Any]:
 
 
 def _warnings(run: Run) -> list[str]:
-    said = [Note(each.text) if is_note(each) else each.text for each in Notices(run.events).all]
+    said = [Note(each.text) if each.note else each.text for each in Notices(run.events).all]
     return [*said, *guarantee_notes(run)]
 
 

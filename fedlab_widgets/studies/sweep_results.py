@@ -26,7 +26,7 @@ from ..runs.report.headline_metric import PERSONAL, personalises
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.report.run_metrics import BYTE_COLUMNS, Metric, derived_gaps, describe, reported_value
 from ..runs.run import Run
-from .sweep_automatic import ADJUSTED, Values
+from .sweep_automatic import Values
 from .sweep_methods import METHOD, row_name
 from .sweep_record import APART, SELECTED, RecordedComparison
 from .sweep_table import MARK, Cell, Names, SweepTable, as_frame, as_latex, cells
@@ -38,7 +38,6 @@ if TYPE_CHECKING:
     from .sweep_verdicts import Verdicts
 
 KINDS = ("heatmap", "lines", "curves")
-INCOMPLETE = "Incomplete:"   # begins the note on missing runs
 OF_SETTING = ("forgetting", "unseen_zero_shot", "unseen_client")   # join the default table if runs record them
 
 
@@ -80,6 +79,7 @@ class Sweep(MemberHints):
     text: str = ""   # the methods text, stored if writing it needs the user's classes
     warnings: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     _automatic: Mapping[str, Values] = field(default_factory=dict)   # those that differ, by path
+    _curve_notes: tuple[str, ...] = ()   # the notes that learning curves need too
 
     def __repr__(self) -> str:
         shape = " x ".join(f"{len(names)} {axis}" for axis, names in self.axes.items())
@@ -390,7 +390,7 @@ class Sweep(MemberHints):
                 title({compared: name}): title(setting | {compared: name}) for name in self.axes[compared]})
             rows += [row | cell_of[row["run"]] for row in numbers]
         limits = [end for chart in panels.values() if chart.legend for end in chart.y.limits]
-        marks = [note for note in self.notes if note.startswith((MARK, INCOMPLETE, ADJUSTED))]
+        marks = [*self._curve_notes]
         marks += [f"No values for {name}." for name, chart in panels.items() if not chart.legend]
         rows.sort(key=lambda row: [*runs].index(row["run"]))
         return {name: replace(chart, y=Axis((min(limits), max(limits)), chart.y.title),

@@ -21,6 +21,7 @@ STORED = {
     "earlier_datasets": "readers",
     "earlier_frames": "parts",
     "earlier_labs": "widgets",
+    "earlier_notes": "core",
     "earlier_privacy": "engine",
     "earlier_runs": "engine",
     "earlier_encoding": "readers",

@@ -2,6 +2,7 @@
 
 import html
 
+import pandas as pd
 import pytest
 import torch
 from torch import nn
@@ -40,6 +41,14 @@ def test_every_report_repeats_a_warning_once(tmp_path, changes, is_about_privacy
     assert [report.count(finding) for report in reports] == [1] * len(reports)
     assert not any("choose a delta" in report for report in reports[:4])
     assert (run.warnings[0] in run.privacy_report().warnings) == is_about_privacy
+
+
+def test_statistics_with_one_remedy_share_a_warning(tmp_path):
+    frame = pd.DataFrame(torch.randn(200, 3, generator=torch.Generator().manual_seed(0)), columns=[*"abc"])
+    e = SETTING.changed(task=fl.from_frame(frame, outcome="c"), net=fl.MLP(), local=fl.SGD().private(epsilon=3))
+    with pytest.warns(UserWarning, match="feature statistics.*target statistics"):
+        run = fl.run(e, tmp_path / "run", progress=False)
+    assert len(run.warnings) == 1
 
 
 class Net(nn.Module):

@@ -222,9 +222,10 @@ class LinUCB(Local):
         nodes = f"each user is in at most {kappa} nodes, each with noise of standard deviation {sigma:.4g} per silo"
         said = f"local.epsilon = {e:g} sets the noise by the published formula, which drops its constants"
         if self.privacy == "vector sum":
-            yield (f"{nodes}; the sum over all {M} silos, which is all that the shuffler releases, is about "
-                   f"{spent / M:.3g}-zCDP for adding or removing one user (approximating the binomial by a Gaussian): "
-                   f"epsilon = {rounded(guarantee(spent / M, delta))} at delta = {delta:g}. {said}")
+            yield PrivacyNote(
+                f"{nodes}; the sum over all {M} silos, which is all that the shuffler releases, is about "
+                f"{spent / M:.3g}-zCDP for adding or removing one user (approximating the binomial by a Gaussian): "
+                f"epsilon = {rounded(guarantee(spent / M, delta))} at delta = {delta:g}. {said}")
             width, level = world.sent.width, range(kappa)
             sizes = [self.batch * M << i for i in level]
             each = [bits(n, world.net.dimension, e / kappa**0.5, delta) for n in sizes]
@@ -235,10 +236,12 @@ class LinUCB(Local):
                 f"nodes: {total / 1000000.0:.3g} MB from users to the shuffler in the run, in addition to the sums "
                 "in the communication cost")
             if amplifies_up_to(M, delta) <= 0:
-                yield f"local.privacy = 'shuffle' adds less noise, but with {M} silos no amplification is proven for it"
+                yield PrivacyNote(
+                    f"local.privacy = 'shuffle' adds less noise, but with {M} silos no amplification is proven for it")
         else:
-            yield (f"{nodes}, so everything that a silo sends is {spent:.3g}-zCDP for adding or removing one user: "
-                   f"epsilon = {rounded(guarantee(spent, delta))} at delta = {delta:g}, against any observer. {said}")
+            yield PrivacyNote(
+                f"{nodes}, so everything that a silo sends is {spent:.3g}-zCDP for adding or removing one user: "
+                f"epsilon = {rounded(guarantee(spent, delta))} at delta = {delta:g}, against any observer. {said}")
         if self.privacy == "shuffle":
             top, node = amplifies_up_to(M, delta), guarantee(spent / kappa, delta)
             yield PrivacyNote(

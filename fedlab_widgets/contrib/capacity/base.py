@@ -341,8 +341,8 @@ class PartialTraining(fl.HoldsOptimiser):
             yield f"some layers keep their full width in every sub-model: {reasons}"
         widest = max(width for width, share in self._shares(world).items() if share)
         if widest < 1 and not self.offset(2):
-            yield (f"no client is wider than {widest:g}, so the rest of the global model is never trained; use "
-                   f"run.submodel({widest:g}), or a rolling window as in the recipe 'fedrolex'")
+            yield fl.Problem(f"no client is wider than {widest:g}, so the rest of the global model is never trained",
+                             f"use run.submodel({widest:g}), or a rolling window as in the recipe 'fedrolex'")
         if any(layer.training and getattr(layer, "track_running_stats", False) for layer in world.net.modules()):
             yield fl.Note(
                 "BatchNorm statistics are recomputed for each width from a pooled sample of the clients' training "

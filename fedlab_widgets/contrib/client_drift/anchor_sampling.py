@@ -217,9 +217,9 @@ class AnchorSampling(Local):
 
     def remarks(self, plan: Plan) -> Iterator[str]:
         if self.anchors is not None and (age := 1 / (self.anchors * plan.participation.rate)) > OLD:
-            yield (f"with local.anchors = {self.anchors:g}, gradients are {age:.0f} rounds old on average, and stale "
-                   "gradients can make training diverge. If so, reduce local.lr, or set local.every = 2 instead of "
-                   "local.anchors")
+            yield Problem(f"with local.anchors = {self.anchors:g}, gradients are {age:.0f} rounds old on average, and "
+                          "stale gradients can make training diverge",
+                          "if so, reduce local.lr, or set local.every = 2 instead of local.anchors")
 
     def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         """Show each client's role in the round and the age of the stored gradients."""

@@ -87,9 +87,10 @@ class PcbMerging(Aggregate):
     def remarks(self, plan: Plan) -> Iterator[str]:
         coming, _ = byzantine_tolerance.coming(plan)
         if coming > MANY:
-            yield (f"aggregate: {self._title} uses fewer parameters of each client as more clients participate, and "
-                   f"{coming:,.0f} participate per round. On digits it learned faster than the mean with 10 clients, "
-                   "but not with 70. Sample fewer clients, for example with clients_per_round")
+            yield Problem(f"aggregate: {self._title} uses fewer parameters of each client as more clients "
+                          f"participate, and {coming:,.0f} participate per round. On digits it learned faster than "
+                          "the mean with 10 clients, but not with 70",
+                          "sample fewer clients, for example with clients_per_round")
 
     def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         """Plot the fractions of parameters with no, one or several contributing clients."""

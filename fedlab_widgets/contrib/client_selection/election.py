@@ -149,8 +149,8 @@ class Election(Schedule):
             yield no_effect(self, f"with size = {self.size}, which elects every client",
                             "lower schedule.size, or use more clients", {".size": (plan.world.clients + 1) // 2})
         if len(majority_group(plan.world).unique()) == 1:
-            yield ("schedule = Election: all clients belong to one group, so bias and quotas have no effect; to study "
-                   "them, partition the samples by group (partition = ByGroup)")
+            yield Problem("schedule = Election: all clients belong to one group, so bias and quotas have no effect",
+                          "to study them, partition the samples by group (partition = ByGroup)")
 
     def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         world, mine = plan.world, state.memory["schedule"]

@@ -57,8 +57,8 @@ class Branches(Net):
     def remarks(self, plan):
         """Warn if the local training never chooses a branch."""
         if not getattr(plan.experiment.local, "chooses", False):
-            yield (f"net = Branches has {self.k} branches, and local = {plan.experiment.local._title} never chooses "
-                   "one: all clients train the first. Set local to 'least_loss'")
+            yield Problem(f"net = Branches has {self.k} branches, and local = {plan.experiment.local._title} never "
+                          "chooses one: all clients train the first", "set local to 'least_loss'")
 
     def phrase(self):
         return f"{self.k} branches, each {self.of.phrase()}, of which a client uses one"

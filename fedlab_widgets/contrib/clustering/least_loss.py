@@ -62,7 +62,7 @@ class LeastLoss(HoldsOptimiser):
     def remarks(self, plan):
         """Warn if there are no branches, or if `clusters` has costs that the run does not count."""
         if branches.count(plan.world) == 1:
-            yield "local = LeastLoss has no branches to choose from: it is plain SGD. Set net to 'branches'"
+            yield Problem("local = LeastLoss has no branches to choose from: it is plain SGD", "set net to 'branches'")
         if self.clusters:
             yield Note("local.clusters were computed before the run: what clients sent for that is not included in its "
                        "communication cost or epsilon")

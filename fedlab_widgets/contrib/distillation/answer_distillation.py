@@ -108,8 +108,8 @@ class AnswerDistillation(Distillation):
     def remarks(self, plan: Plan) -> Iterator[str]:
         yield from beyond_epsilon(plan)
         if (taken := len(_common(plan.world).y)) < self.rows:
-            yield (f"local.rows = {self.rows:,} is more than half of the training samples, so only {taken:,} are "
-                   f"public; set it to {taken:,} or less")
+            yield Problem(f"local.rows = {self.rows:,} is more than half of the training samples, so only {taken:,} "
+                          "are public", f"set it to {taken:,} or less")
 
     def phrase(self) -> str:
         return (f"{self.common_epochs} epoch{'s' * (self.common_epochs != 1)} of distillation (temperature "

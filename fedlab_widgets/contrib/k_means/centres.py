@@ -13,6 +13,7 @@ from torch import Tensor, nn
 from ...core.data.headline import Headline
 from ...core.errors import BadInput
 from ...core.spec.part import part
+from ...core.spec.problem import Problem
 from ...core.types import Cohort, RunState, View
 from ...parts.net.fitted import FittedNet, features_where, is_cpu_inference
 from ...parts.task.clustering import Clustering
@@ -89,8 +90,9 @@ class Centres(FittedNet):
             return bool(values.std() > 5 * (high - low) > 0)
 
         if plan.world.data.x.dim() == 2 and (names := features_where(plan.world.data, dominated)):
-            yield (f"extreme values of {names} dominate the distances, and the other values hardly affect the "
-                   "clusters; replace codes such as 9999 by missing values, or take logarithms of skewed columns")
+            yield Problem(f"extreme values of {names} dominate the distances, and the other values hardly affect the "
+                          "clusters",
+                          "replace codes such as 9999 by missing values, or take logarithms of skewed columns")
 
     def headline(self) -> Headline:
         return Headline("inertia", "Inertia per sample", "Mean squared distance of the test samples to their nearest "

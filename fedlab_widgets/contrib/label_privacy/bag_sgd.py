@@ -142,8 +142,9 @@ class BagSGD(Local):
         shares = int((plan.world.shards.train // self.bag).sum()) * len(plan.world.data.labels)
         weights = plan.world.layout.real.width
         if self.rho == 0 and shares <= weights:
-            yield (f"local.rho = 0 leaves the model underdetermined: the bags give {shares:,} label proportions for "
-                   f"{weights:,} parameters; set local.rho above 0, or choose a smaller bag or model")
+            yield Problem(f"local.rho = 0 leaves the model underdetermined: the bags give {shares:,} label "
+                          f"proportions for {weights:,} parameters",
+                          "set local.rho above 0, or choose a smaller bag or model")
         if self.epsilon is not None:
             yield PrivacyNote("per-client metrics use the true labels, and epsilon does not cover them")
 

@@ -168,7 +168,7 @@ class Offsite(FineTuning):
             f"{metric} and loss refer to the clients' emulator; for the full model, see plugged_in_loss, in the lab "
             "under Method state")
         if self.kept == len(plan.world.net.withheld):
-            yield f"net.kept = {self.kept} drops no block, so clients receive the full model; keep fewer"
+            yield Problem(f"net.kept = {self.kept} drops no block, so clients receive the full model", "keep fewer")
         if not isinstance(e.distribute, FrozenOnce):
             yield (f"the communication cost excludes the emulator, {size(frozen_bytes(plan.world))} that each client "
                    "downloads once; distribute = FrozenOnce counts it")

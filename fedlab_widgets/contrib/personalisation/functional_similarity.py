@@ -98,7 +98,7 @@ class FunctionalSimilarity(Aggregate):
     def remarks(self, plan: Plan) -> Iterator[str]:
         """Warn if `tau` disables personalisation."""
         if self.tau == 0:
-            yield "aggregate.tau = 0 gives all clients the plain mean; increase it for personalised models"
+            yield Problem("aggregate.tau = 0 gives all clients the plain mean", "increase it for personalised models")
 
     def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         seen = state.memory["aggregate"].of(torch.arange(min(plan.world.clients, SHOWN))).own["share"]

@@ -107,18 +107,20 @@ class LimitedDomain(Privatise):
 
     def notes(self, ledger: Any, clients: int, width: int, expected: float) -> Iterator[str]:
         if expected < 2 * _margin(ledger):
-            yield (f"a token needs about {_margin(ledger):,.0f} votes, but a round has about {expected:,.0f}: many "
-                   "votes will have no winner; sample more clients, or raise privatise.vote_epsilon")
+            yield Problem(f"a token needs about {_margin(ledger):,.0f} votes, but a round has about {expected:,.0f}: "
+                          "many votes will have no winner", "sample more clients, or raise privatise.vote_epsilon")
         if self.delta * clients >= 1:
-            yield (f"privatise.delta = {self.delta:.3g} is not below 1 / {clients:,} clients: a mechanism that "
-                   f"publishes one client's data could satisfy it; choose a delta below {1 / clients:.2g}")
+            yield Problem(f"privatise.delta = {self.delta:.3g} is not below 1 / {clients:,} clients: a mechanism that "
+                          "publishes one client's data could satisfy it", f"choose a delta below {1 / clients:.2g}",
+                          "privatise.delta")
         yield PrivacyNote(f"{OUTSIDE}, nor the vote counts")
 
     def remarks(self, plan: Any) -> Iterator[str]:
         if (votes := plan.ledger.votes) < plan.world.rounds:
-            yield (f"privatise.epsilon = {self.epsilon:g} is spent after round {votes:,}, and no later vote is counted"
-                   + ", so the first candidate is kept" * (plan.experiment.net.candidates > 1)
-                   + "; use fewer rounds, or leave privatise.vote_epsilon empty to make it last")
+            kept = ", so the first candidate is kept" * (plan.experiment.net.candidates > 1)
+            yield Problem(f"privatise.epsilon = {self.epsilon:g} is spent after round {votes:,}, and no later vote is "
+                          f"counted{kept}", "use fewer rounds, or leave privatise.vote_epsilon empty to make it last",
+                          "privatise.epsilon")
 
     def depends_on_rounds(self) -> str:
         return "its privacy budget is divided among the planned votes"

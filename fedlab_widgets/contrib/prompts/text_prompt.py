@@ -173,7 +173,8 @@ class TextPrompt(Net):
             yield Note("the Austen transformer is too small for in-context learning, so a cache helps it copy from its "
                        "context (net.copying): the gain in accuracy comes from that")
         if plan.world.rounds > (room := self.candidates * self.length + (self.candidates > 1)):
-            yield f"net.length = {self.length} has room for {room:,} votes; raise it, or later votes are lost"
+            yield Problem(f"net.length = {self.length} has room for {room:,} votes",
+                          "raise it, or later votes are lost")
 
     def depends_on_rounds(self) -> str:
         return "the planned rounds are divided among its candidate prompts"

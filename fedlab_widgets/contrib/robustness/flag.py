@@ -8,6 +8,7 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core.spec.part import OMIT_DEFAULT, part
+from ...core.spec.problem import Problem
 from ...parts.aggregate import byzantine_tolerance, row_math
 from ...parts.aggregate.base import Aggregate
 
@@ -69,8 +70,8 @@ class Flag(Aggregate):
     def remarks(self, plan: Plan) -> Iterator[str]:
         yield from byzantine_tolerance.half(self, plan)
         if len(plan.liars) > 1:
-            yield ("aggregate = Flag gives no guarantee against colluding clients: similar poisoned updates form a "
-                   "direction of their own, which it keeps; compare with aggregate='median'")
+            yield Problem("aggregate = Flag gives no guarantee against colluding clients: similar poisoned updates "
+                          "form a direction of their own, which it keeps", "compare with aggregate='median'")
 
     def phrase(self) -> str:
         kept = "dimension ⌊C/2⌋ + 1 for C updates" if self.directions is None else (

@@ -200,16 +200,17 @@ class SeededSteps(Local):
     def remarks(self, plan):
         e, K = plan.experiment, self.directions
         if has_random_start(e.net):
-            yield (f"net = {e.net._title} starts from random weights, from which zeroth-order training converges very "
-                   "slowly; use a pretrained model, or wrap it in net = 'warm_start'")
+            yield Problem(f"net = {e.net._title} starts from random weights, from which zeroth-order training "
+                          "converges very slowly", "use a pretrained model, or wrap it in net = 'warm_start'")
         if e.distribute.price(plan.world):
             yield (f"clients download both the model and the {K:,} coefficients from which it could be rebuilt; with "
                    "distribute = 'rebuilt' they download only the coefficients")
         came = plan.participation.rate * len(plan.world.eligible)
         along = came * (1 - (1 - 1 / K) ** self.steps)
         if not e.aggregate.folds and along < came / 2:
-            yield (f"of {came:.3g} clients per round, only {along:.2g} use any given direction, so most values that "
-                   f"aggregate = {e.aggregate._title} compares are 0; reduce local.directions or increase local.steps")
+            yield Problem(f"of {came:.3g} clients per round, only {along:.2g} use any given direction, so most values "
+                          f"that aggregate = {e.aggregate._title} compares are 0",
+                          "reduce local.directions or increase local.steps")
 
     def phrase(self):
         return (

@@ -153,8 +153,9 @@ class RowNoise(Privatise):
     def remarks(self, plan: Any) -> Iterator[str]:
         rows = int(plan.world.shards.train.sum())
         if self.delta * rows >= 1:
-            yield (f"privatise.delta = {self.delta:.3g} is not below 1 / {rows:,} samples: a mechanism that publishes "
-                   f"a sample could satisfy it; choose a delta below {1 / rows:.2g}")
+            yield Problem(f"privatise.delta = {self.delta:.3g} is not below 1 / {rows:,} samples: a mechanism that "
+                          "publishes a sample could satisfy it", f"choose a delta below {1 / rows:.2g}",
+                          "privatise.delta")
 
     def example(self) -> dict[str, Any]:
         return EXAMPLE

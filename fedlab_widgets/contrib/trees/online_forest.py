@@ -143,8 +143,8 @@ class OnlineForest(Local):
     def remarks(self, plan: Plan) -> Iterator[str]:
         if (rounds := plan.experiment.rounds) != self.stretches:
             lost = "the later rounds have no data" if rounds > self.stretches else "the last samples are never used"
-            yield (f"local.stretches = {self.stretches:,} spreads the samples over that many rounds, but the run has "
-                   f"{rounds:,}, so {lost}. Set both to the same number")
+            yield Problem(f"local.stretches = {self.stretches:,} spreads the samples over that many rounds, but the "
+                          f"run has {rounds:,}, so {lost}", "set both to the same number")
 
     def figures(self, plan: Plan, state: RunState) -> dict[str, float]:
         """Return the running accuracy and parity difference of all predictions so far, each made before training."""

@@ -212,8 +212,8 @@ class TreeEnsemble(FittedNet):
             edges = ctx.world.module(ctx.run_state.model).edges.cpu()
             if names := features_where(ctx.world.data, crowded):
                 fix = f"use more than {PASSES} rounds, more clients per round or less noise"
-                ctx.warn(f"many values of {names} fall into one bin, where the trees cannot separate them; "
-                         f"{fix if self.passes else 'use the default net.binning and net.public_samples'}",
+                ctx.warn(Problem(f"many values of {names} fall into one bin, where the trees cannot separate them",
+                                 fix if self.passes else "use the default net.binning and net.public_samples"),
                          "has features that its bins do not resolve")
         return cohort
 
@@ -226,8 +226,9 @@ class TreeEnsemble(FittedNet):
             first, half, now = (float(world.task.additive_loss(model.link(model.margins(x, slice(n))), y, world.data))
                                 / len(y) for n in (0, trees // 2, trees))
             if trees > 1 and not now <= (best := min(first, half)) + 0.05 * max(first - best, abs(first)):
-                ctx.warn(f"the training loss has grown from {best:.3g} to {now:.3g}; lower local.lr, or raise local.l2 "
-                         "and local.min_hessian", "has a growing training loss")
+                ctx.warn(Problem(f"the training loss has grown from {best:.3g} to {now:.3g}",
+                                 "lower local.lr, or raise local.l2 and local.min_hessian"),
+                         "has a growing training loss")
 
     def phrase(self) -> str:
         bins = "at quantiles of summed counts" if self.binning == "quantiles" else "on a fixed grid"

@@ -10,6 +10,7 @@ from pydantic_core import PydanticCustomError
 
 from ..spec.data_fields import shown
 from ..spec.part import RESERVED, Spec, worded
+from ..spec.problem import Problem
 from .signatures import keyword_spec, with_tuples
 from .user_objects import UserObject
 
@@ -85,5 +86,5 @@ class UserFunction(UserObject):
         fields = type(self).model_fields
         for name in keyword_spec(self.value, self.positional, UserObject.model_fields).model_fields:
             if name in fields and getattr(self, name) != fields[name].default:
-                yield (f"{self.slot}.{name} is a setting of the part and is not passed to {self.title}; rename the "
-                       f"function's keyword {name} to set it")
+                yield Problem(f"{self.slot}.{name} is a setting of the part and is not passed to {self.title}",
+                              f"rename the function's keyword {name} to set it")

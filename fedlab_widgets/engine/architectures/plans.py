@@ -143,7 +143,15 @@ def mixed(plan: Plan, stored: bool) -> Plan:
         where = f"among the {len(one.world.eligible)} clients with model {one.kind}: "
         try:
             refuse(misfits(one.experiment))
-            notes += (where + n for n in checked(replace(one, panel=plan.panel), stored).notes if n not in notes)
+            own = checked(replace(one, panel=plan.panel), stored).notes
+            notes += (_prefixed(where, each) for each in own if each not in notes)
         except BadInput as error:
             refuse(type(p)(where + p.text, p.fix, (*p.paths, "net"), p.changes) for p in problems_of(error))
     return replace(whole, notes=tuple(notes))
+
+
+def _prefixed(where: str, notice: str) -> str:
+    """A note stays a note, and a warning keeps its fix."""
+    if isinstance(notice, Problem):
+        return Problem(where + notice.text, notice.fix, notice.paths)
+    return type(notice)(where + notice)

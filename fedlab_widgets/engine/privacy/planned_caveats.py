@@ -6,6 +6,7 @@ person has, because they are published with the model.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
@@ -81,12 +82,15 @@ def ranked_split(sites: Sequence[str]) -> Caveat:
 
 def _statistics(e: Experiment, trained: Task | None) -> Iterator[Caveat]:
     steps = dict(data_dependent_steps(e.task))
+    by_fix: dict[str, list[str]] = defaultdict(list)
     if "feature statistics" in steps and e.local.protected_unit != "label" and not e.net.undoes_feature_scaling:
         fix = statistics_fix(e.task, "feature statistics")
-        yield _public(f"the feature statistics ({steps['feature statistics']})", fix)
+        by_fix[fix].append(f"the feature statistics ({steps['feature statistics']})")
     if "target statistics" in steps and not e.net.own_task:
         source = "training" if (trained or trained_task(e)) == split_task(e) else "test"
-        yield _public(f"the target statistics of the {source} set", statistics_fix(e.task, "target statistics"))
+        by_fix[statistics_fix(e.task, "target statistics")].append(f"the target statistics of the {source} set")
+    for fix, statistics in by_fix.items():
+        yield _public(listed(statistics), fix)
 
 
 def _other_preprocessing(e: Experiment) -> Iterator[Caveat]:

@@ -6,6 +6,7 @@ from torch import Tensor
 
 from ...core.float64 import double
 from ...core.spec.part import part
+from ...core.spec.problem import Problem
 from ...core.types import PartState, Seen, View
 from ..probe.base import Probe, sends_updates
 
@@ -29,13 +30,13 @@ class AveragingError(Probe):
     def remarks(self, plan: Any) -> Iterator[str]:
         world, nothing = plan.world, f"probe = {self._title} measures nothing"
         if not any("lora_B" in name for name in world.layout.names):
-            yield f"{nothing}: the model has no matrices A and B; set net to 'lora'"
+            yield Problem(f"{nothing}: the model has no matrices A and B", "set net to 'lora'")
         elif world.sent.width < world.layout.real.width:
-            yield f"{nothing}: some matrices stay local; set distribute to 'broadcast'"
+            yield Problem(f"{nothing}: some matrices stay local", "set distribute to 'broadcast'")
         elif not sends_updates(local := plan.experiment.local):
-            yield f"{nothing}: local = {local._title} sends no updates; set local to 'adam_w'"
+            yield Problem(f"{nothing}: local = {local._title} sends no updates", "set local to 'adam_w'")
         elif plan.experiment.encode.sums:
-            yield f"{nothing}: secure aggregation hides individual updates; set encode to 'Uncompressed'"
+            yield Problem(f"{nothing}: secure aggregation hides individual updates", "set encode to 'Uncompressed'")
 
     def learn(self, plan: Any, seen: Seen) -> PartState:
         weights = plan.experiment.aggregate.weigh(seen.cohort.sizes) * seen.cohort.weights

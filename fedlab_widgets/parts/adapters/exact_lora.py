@@ -124,9 +124,9 @@ class ExactLoRA(Adapter, RoundPart):
         growth = (math.ceil(plan.participants - 1e-6) - 1) * self.rank
         needed = min(growth * world.rounds, max(min(shape) for shape in _shapes(world)))
         if needed > self.residual_rank:
-            yield (f"net.residual_rank = {self.residual_rank} keeps aggregation exact for about "
-                   f"{self.residual_rank // growth} of {world.rounds} rounds, after which the residual is truncated; "
-                   f"set it to {needed}, or watch residual_error")
+            yield Problem(f"net.residual_rank = {self.residual_rank} keeps aggregation exact for about "
+                          f"{self.residual_rank // growth} of {world.rounds} rounds, after which the residual is "
+                          "truncated", f"set it to {needed}, or watch residual_error")
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield Message(RESIDUAL, "down", "the residual of averaging LoRA's factors", self._expected, exact=False)

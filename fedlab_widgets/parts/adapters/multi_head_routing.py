@@ -8,6 +8,7 @@ from torch import Tensor, nn
 from torch.nn.functional import linear
 
 from ...core.spec.part import part
+from ...core.spec.problem import Problem
 from ...core.types import RunState, View
 from .base import Adapter, AtLayers, Layers, Shapes, by_client, kaiming, layers_phrase, linear_layers
 
@@ -72,8 +73,8 @@ class MultiHeadRouting(Adapter):
     def remarks(self, plan: Any) -> Iterator[str]:
         yield from super().remarks(plan)
         if not plan.experiment.own_models and plan.experiment.personalise is None:
-            yield (f"net = {self._title}: all clients use one mixture, which is equivalent to a single LoRA; set "
-                   f'distribute to LocalLayers(layers=("{ROUTING}",))')
+            yield Problem(f"net = {self._title}: all clients use one mixture, which is equivalent to a single LoRA",
+                          f'set distribute to LocalLayers(layers=("{ROUTING}",))')
 
     def pictures(self, plan: Any, state: RunState) -> dict[str, View]:
         if ROUTING not in plan.world.layout.names:

@@ -10,6 +10,7 @@ from ...core.data.client_data import Data
 from ...core.errors import BadInput
 from ...core.notes import PrivacyNote
 from ...core.spec.part import part
+from ...core.spec.problem import Problem
 from ...core.types import RunState, View
 from ...core.user_code.module_copy import copy_module
 from ..net.warm_start import WarmStart
@@ -86,8 +87,8 @@ class ScaledAdapters(Adapter):
         yield from super().remarks(plan)
         public = plan.world.public
         if len(public.group.cpu().unique()) < 2:
-            yield (f"net = {self._title} has one source, because all public samples are in one group; choose data with "
-                   "groups, or partition=distorted for images")
+            yield Problem(f"net = {self._title} has one source, because all public samples are in one group",
+                          "choose data with groups, or partition=distorted for images")
         if plan.ledger is not None or plan.experiment.local.protected_unit:
             yield PrivacyNote(
                 f"net = {self._title} trains its sources on {len(public.y):,} public samples, which are not covered "

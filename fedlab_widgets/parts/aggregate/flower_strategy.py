@@ -201,8 +201,8 @@ def _as_server(ctx: RoundContext, step: int) -> Iterator[None]:
 def _ignored(title: str, strategy: Any, requests: set[str], world: World) -> Iterator[str]:
     """A sentence for everything that would happen in Flower and does not happen here."""
     for request in sorted(requests):
-        yield (f"aggregate = {title} sends {request!r} to the clients, which ignore it; "
-               f"{EQUIVALENTS.get(request, 'local decides how they train')}")
+        yield Problem(f"aggregate = {title} sends {request!r} to the clients, which ignore it",
+                      EQUIVALENTS.get(request, "local decides how they train"))
     methods = [getattr(layer, name, None) for layer in layers(strategy)
                for name in ("configure_evaluate", "aggregate_evaluate", "evaluate", "start")]
     if any(method and not method.__module__.startswith("flwr.") for method in methods) or any(

@@ -191,12 +191,13 @@ class Gossip(Aggregate):
         if not self.topology.changes:
             edges = self.topology.edges(clients, 1, plan.world.keys("topology", 0, 0))
             if (count := pieces(edges, clients)) > 1:
-                yield (f"aggregate.topology = {self.topology._title} splits {clients} clients into {count} "
-                       "disconnected components; add more links")
+                yield Problem(f"aggregate.topology = {self.topology._title} splits {clients} clients into {count} "
+                              "disconnected components", "add more links")
         if e.attack is not None and self.variance != "as mixed":
-            yield ("gossip's variance correction preserves the magnitude of a large poisoned update instead of "
-                   f"diluting it; set aggregate.variance (currently {self.variance!r}) to 'as mixed', or expect "
-                   "malicious clients to have more influence")
+            yield Problem("gossip's variance correction preserves the magnitude of a large poisoned update instead of "
+                          "diluting it",
+                          f"set aggregate.variance (currently {self.variance!r}) to 'as mixed', or expect malicious "
+                          "clients to have more influence")
         if e.encode.tag == "fewer entries" and getattr(e.distribute, "begin", "") == "independent":
             yield Note(
                 f"neighbours fill in the coordinates that encode = {e.encode._title} drops from the first models with "

@@ -3,6 +3,7 @@ from statistics import NormalDist
 from pydantic import Field
 
 from ...core.spec.part import part
+from ...core.spec.problem import Problem
 from ..aggregate.byzantine_tolerance import coming
 from ..shared_scenarios import attack_on_median
 from .colluding import Colluding, deviation
@@ -43,9 +44,9 @@ class ALIE(Colluding):
         yield from super().remarks(plan)
         rows, lying = coming(plan)
         if self.z is None and lying and (z := quantile(round(rows), max(1, round(lying)))) < WEAK:
-            yield (f"with {lying:g} malicious clients among {rows:g}, the paper's formula gives attack.z = {z:.2f}; "
-                   "the poisoned update is then close to the honest mean and every aggregator appears robust; set "
-                   "attack.z to 1.5")
+            yield Problem(f"with {lying:g} malicious clients among {rows:g}, the paper's formula gives attack.z = "
+                          f"{z:.2f}; the poisoned update is then close to the honest mean and every aggregator "
+                          "appears robust", "set attack.z to 1.5")
 
     def phrase(self):
         return ("sent the mean of the honest updates minus "

@@ -5,6 +5,7 @@ from pydantic import Field
 from ...core.random import seeds
 from ...core.spec.auto import auto_field
 from ...core.spec.part import part
+from ...core.spec.problem import Problem
 from ...core.types import PartState, TrainResult
 from ..correct.base import Correct
 from .holds_optimiser import HoldsOptimiser
@@ -60,8 +61,8 @@ class HeadThenBody(HoldsOptimiser):
         world = plan.world
         if not 0 < world.sent.width < world.layout.real.width:
             which = "no layer stays local" if world.sent.width else "all layers stay local"
-            yield (f"local = HeadThenBody trains the local layers and then the shared ones, but {which}, so it is "
-                   "plain SGD. Set distribute to LocalLayers(layers=['@head']), as the recipe fedrep does")
+            yield Problem(f"local = HeadThenBody trains the local layers and then the shared ones, but {which}, so it "
+                          "is plain SGD", "set distribute to LocalLayers(layers=['@head']), as the recipe fedrep does")
 
     def steps_of(self, sizes, largest):
         return sum(optimiser.steps_of(sizes, largest) for optimiser in self._phases.values())

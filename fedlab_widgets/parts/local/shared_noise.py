@@ -86,11 +86,9 @@ def _only_with_all_shares(total: Any, ctx: RoundContext) -> Any:
         )
     if not world.lacks_noise(ids):
         return total
-    ctx.warn(
-        f"rounds with fewer than local.shared_by = {world.noise_shares:,} clients are discarded, because their sum "
-        "lacks noise; lower it, or let more clients take part",
-        mark="rounds discarded",
-    )
+    text = f"rounds with fewer than local.shared_by = {world.noise_shares:,} clients are discarded, because their sum"
+    problem = Problem(f"{text} lacks noise", "lower it, or let more clients take part", "local.shared_by")
+    ctx.warn(problem, mark="rounds discarded")
     return None
 
 

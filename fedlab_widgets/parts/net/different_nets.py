@@ -95,8 +95,8 @@ class DifferentNets(Net):
                 "each architecture has its own server.model and server.state, and the server's hooks run once for "
                 "each; server.all_replies has the replies of all architectures")
         if not plan.space.width:
-            yield ("clients with different models train alone here; to let them learn from each other, choose the "
-                   "method fedmd")
+            yield Problem("clients with different models train alone here",
+                          "to let them learn from each other, choose the method fedmd")
 
     @torch.no_grad()
     def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:

@@ -67,7 +67,8 @@ class GCN(fl.Net):
 
     def remarks(self, plan: fl.Plan) -> Iterator[str]:
         if graph_network(plan.world.net) is None:
-            yield "net = GCN sees no edges in these samples, so it is an MLP; pass neighbours=16 to fl.from_graph"
+            yield fl.Problem("net = GCN sees no edges in these samples, so it is an MLP",
+                             "pass neighbours=16 to fl.from_graph")
 
     def phrase(self) -> str:
         return f"a graph convolutional network with two layers of {self.hidden} units"

@@ -278,8 +278,8 @@ class HuggingFace(Net):
             token = model.tokenizer.convert_ids_to_tokens(int(model.labels[0]))
             yield f"the label {labels[0]} is read as the token {token!r}; net.numeric_labels selects 'ids' or 'text'"
         if model.labels is not None and not (model.other or model.all_tokens):
-            yield (f"net.softmax = 'labels': loss and accuracy are over the task's {len(model.labels):,} labels only, "
-                   "so they are not those of the next token; set it to 'vocabulary' for these")
+            yield Problem(f"net.softmax = 'labels': loss and accuracy are over the task's {len(model.labels):,} "
+                          "labels only, so they are not those of the next token", "set it to 'vocabulary' for these")
 
     def views(self, plan: Any, state: Any, cohort: Any) -> dict[str, View]:
         from .generation import default_sample  # it imports this file

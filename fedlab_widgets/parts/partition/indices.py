@@ -14,6 +14,7 @@ from torch import Tensor
 from ...core.data.client_data import Data, Unlabelled
 from ...core.errors import BadInput
 from ...core.spec.part import part
+from ...core.spec.problem import Problem
 from ...readers.user_arrays import as_array
 from .base import Partition
 
@@ -99,8 +100,8 @@ class Indices(Partition):
         if (index := plan.world.data.index) is not None:
             listed = np.concatenate(self.indices)
             if lost := int((~np.isin(listed, index.cpu().numpy())).sum()):
-                yield (f"{lost:,} of the {len(listed):,} samples in partition.indices are outside the training split. "
-                       "To use all of them, give the task a separate test set with test=.")
+                yield Problem(f"{lost:,} of the {len(listed):,} samples in partition.indices are outside the training "
+                              "split", "to use all of them, give the task a separate test set with test=")
 
     def phrase(self) -> str:
         return "by given lists of sample indices"

@@ -52,7 +52,8 @@ class FewShot(Personalise):
 
     def remarks(self, plan: Plan) -> Iterator[str]:
         if not is_unseen(plan.world, plan.panel).any():
-            yield "personalise = FewShot has no unseen client to evaluate; leave some out of schedule.clients"
+            yield Problem("personalise = FewShot has no unseen client to evaluate",
+                          "leave some out of schedule.clients")
 
     def models(self, world: World, local: Any, rows: Tensor, cohort: Cohort, mine: PartState, keys: Tensor) -> Tensor:
         few = with_shots(world, self.shots)

@@ -8,6 +8,7 @@ from torch import Tensor
 from ...core.accounting.accountant import Ledger, noise_multiplier_for, suggested_delta
 from ...core.errors import BadInput
 from ...core.notes import PrivacyNote
+from ...core.spec.problem import Problem
 
 NO_NOISE = "noise_multiplier = 0 adds no noise: there is no privacy, and epsilon is infinite"
 OUTSIDE = PrivacyNote(
@@ -45,10 +46,11 @@ def central_ledger(part, sampling, clients: int, rounds: int) -> Ledger:
 def weak_settings(ledger: Any, clients: int) -> Iterator[str]:
     """Warnings about a delta or a noise multiplier that makes a client-level guarantee meaningless."""
     if ledger.delta >= 1 / clients:
-        yield (f"privatise.delta = {ledger.delta:.3g} is not below 1 / {clients} clients: a mechanism that publishes "
-               f"one client's entire data could satisfy it; choose a delta below {1 / clients:.2g}")
+        yield Problem(f"privatise.delta = {ledger.delta:.3g} is not below 1 / {clients} clients: a mechanism that "
+                      "publishes one client's entire data could satisfy it", f"choose a delta below {1 / clients:.2g}",
+                      "privatise.delta")
     if ledger.noise_multiplier == 0:
-        yield f"privatise.{NO_NOISE}"
+        yield Problem(f"privatise.{NO_NOISE}", paths="privatise.noise_multiplier")
 
 
 def central_notes(ledger, clients: int, width: int, expected: float, draw: float = 1.0):

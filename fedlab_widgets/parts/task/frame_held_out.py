@@ -23,6 +23,8 @@ from .frame_roles import tables_in
 if TYPE_CHECKING:
     import pandas as pd  # slow to import
 
+RARE = 0.02  # a test table may have this share of rows in categories that training did not have
+
 
 def named_tables(given: Any, layout: Layout, schema: dict) -> list[tuple[Any, Any]]:
     """The tables in `test=` or `validation=`, each after the client that its key, position or path names."""
@@ -55,7 +57,7 @@ def _samples(argument: str, frame: pd.DataFrame, client: Any, layout: Layout, sc
     is_own, group = frame is layout.rows.validation_rows, layout.rows.group
     _check_columns(argument, frame, layout, schema)
     try:
-        x = table_schema.features(frame, schema, warns=not is_own)
+        x = table_schema.features(frame, schema, rare=1.0 if is_own else RARE)
         targets = _targets(frame, layout, schema)
         groups = [] if group is None else [_test_values(frame, schema, "sensitive", group)]
     except BadInput as error:

@@ -51,7 +51,7 @@ def frame_task(layout: Layout, schema: dict, name: str, keep_rows: bool, options
 def _features(frame: pd.DataFrame, schema: dict) -> np.ndarray:
     """Those of the table's own rows. A rare category may be drawn into the test set, which deserves no warning."""
     unscaled = schema | {"columns": [column | {"scale": 1} for column in schema["columns"]]}
-    x = table_schema.features(frame, unscaled, warns=False)
+    x = table_schema.features(frame, unscaled, rare=1.0)
     x *= schema["columns"][0].get("scale", 1)  # in single precision, as the fingerprints of stored runs have it
     return x
 

@@ -46,7 +46,9 @@ def noise_notes(plan: Any) -> Iterator[str]:
     e = plan.experiment
     yield Note("the metrics come from counts with noise, which inflates the disparity decomposition")
     if e.evaluate.monitored:
-        yield "with task.noisy_counts, noise may decide which round seems best; train a fixed number of rounds instead"
+        yield Problem(
+            "with task.noisy_counts, noise may decide which round seems best", "train a fixed number of rounds instead"
+        )
     if evaluates_once(e):
         yield Note("only the last round is evaluated; set evaluate.every to spend half of that budget on a curve")
     if e.local.protects_persons:

@@ -97,10 +97,10 @@ class Recommendation(Task):
     def remarks(self, plan: Plan) -> Iterator[str]:
         e, items = plan.experiment, plan.world.data.outputs
         if e.task == self and not hasattr(e.local, "item_scores") and not plan.world.reads_tokens:
-            yield (f"net = {e.net._title} reads the user's index as a number and cannot learn preferences from it; "
-                   "choose the method federated-mf, graphhash or g-rank")
+            yield Problem(f"net = {e.net._title} reads the user's index as a number and cannot learn preferences from "
+                          "it", "choose the method federated-mf, graphhash or g-rank")
         if self.k >= items:
-            yield f"task.k = {self.k} covers all {items:,} items, so recall is always 1; lower it"
+            yield Problem(f"task.k = {self.k} covers all {items:,} items, so recall is always 1", "lower it")
 
     def primary(self, data: Data) -> tuple[str, bool]:
         return self.primary_metric, True

@@ -14,6 +14,7 @@ from ...core.data.client_data import Data
 from ...core.errors import BadInput
 from ...core.identifiers import NUMBER
 from ...core.spec.part import OMIT_DEFAULT, part
+from ...core.spec.problem import Problem
 from ...core.user_code.file_digest import digest_of
 from ...readers.client_names import meaningful_names
 from ...readers.report import REPORTS
@@ -162,7 +163,8 @@ class TextFiles(TextTask):
     def remarks(self, plan: Any) -> Iterator[str]:
         yield from super().remarks(plan)
         if (count := len(self.report.clients)) > 1 and count != plan.world.clients:
-            yield f"the files name {count:,} clients, which the partition ignores; set partition=natural to keep them"
+            yield Problem(f"the files name {count:,} clients, which the partition ignores",
+                          "set partition=natural to keep them")
 
     def phrase(self) -> str:
         goal = "to predict the next token" if self.models_language else f"to predict their {self.label_column}"

@@ -64,8 +64,8 @@ class AttackEdges(Topology):
         first = len(plan.world.eligible) - self.made_up
         last = list(plan.world.eligible)[first:]
         if len(plan.liars) and plan.liars.tolist() != last:
-            yield (f"aggregate.topology attaches clients {last[0]} to {last[-1]} as Sybils, but the malicious clients "
-                   "differ from these; list the Sybils in attack.malicious")
+            yield Problem(f"aggregate.topology attaches clients {last[0]} to {last[-1]} as Sybils, but the malicious "
+                          "clients differ from these", "list the Sybils in attack.malicious")
 
     def phrase(self) -> str:
         return (f"{self.of.phrase()}, except for {self.made_up:,} Sybils, each linked to {self.links:,} of them "

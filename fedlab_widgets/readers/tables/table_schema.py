@@ -68,10 +68,11 @@ def read(source: str | Path | bytes | pd.DataFrame, schema: Schema) -> pd.DataFr
     return frame
 
 
-def features(frame: pd.DataFrame, schema: Schema, warns: bool = True) -> np.ndarray:
+def features(frame: pd.DataFrame, schema: Schema, rare: float = 0.0) -> np.ndarray:
     """The features [rows, F] of a frame, as float32. Its columns may be typed, or text as `read` returns it.
 
-    It `warns` of categories that training did not have. Raises BadInput for a missing column or an unreadable cell.
+    It warns if categories that training did not have make up more than the share `rare` of a column. Raises BadInput
+    for a missing column or an unreadable cell.
     """
     columns = schema["columns"]
     found = find_columns(frame.columns, [c["name"] for c in columns])
@@ -83,7 +84,7 @@ def features(frame: pd.DataFrame, schema: Schema, warns: bool = True) -> np.ndar
     x, loosely = np.empty((rows, width), dtype=np.float32), schema.get("declared", False)
     made = (values * c["scale"] if "scale" in c else values for c in columns for values in _encoded(
         frame.iloc[:, found[c["name"]]] if c["sort"] == "text"
-        else converted(frame.iloc[:, found[c["name"]]], c["name"], c["sort"], schema), c, loosely, warns))
+        else converted(frame.iloc[:, found[c["name"]]], c["name"], c["sort"], schema), c, loosely, rare))
     for i, values in enumerate(made):
         x[:, i] = values
     return x
@@ -125,11 +126,11 @@ def incomplete(frame: pd.DataFrame, schema: Schema) -> np.ndarray:
     return gaps
 
 
-def _encoded(column: pd.Series, learnt: Mapping[str, Any], loosely: bool, warns: bool) -> Iterator[np.ndarray]:
+def _encoded(column: pd.Series, learnt: Mapping[str, Any], loosely: bool, rare: float) -> Iterator[np.ndarray]:
     """The features of a typed column, each [rows]: one-hot categories, or standardised numbers and a missing flag."""
     if learnt["sort"] == "text":
         place = {value: i for i, value in enumerate(learnt["held"])}
-        codes, categories = _categories(column, learnt, loosely, warns)
+        codes, categories = _categories(column, learnt, loosely, rare)
         codes = np.array([place.get(category, -1) for category in categories], dtype=np.int16)[codes]
         yield from (codes == i for i in range(len(place)))
         return
@@ -246,7 +247,7 @@ def _formats(name: str, sort: str, schema: Schema, layout: Mapping[str, Any] | N
 
 
 def _categories(column: pd.Series, learnt: Mapping[str, Any], loosely: bool,
-                warns: bool) -> tuple[np.ndarray, list[str | None]]:
+                rare: float) -> tuple[np.ndarray, list[str | None]]:
     """Codes [rows], and the training category of each (None if unknown). The last is that of missing values."""
     known = learnt.get("values", learnt["held"])
     find = matcher(known, loosely)
@@ -255,12 +256,13 @@ def _categories(column: pd.Series, learnt: Mapping[str, Any], loosely: bool,
     gap = GAP if GAP in known else "?" if "?" in known else lost[0] if len(lost) == 1 else None
     other = OTHER if loosely and OTHER in known else None
     found = [find(value) or (gap if _is_gap(value) else other) for value in values]
-    new = sorted(spell(v) for v, category in zip(values, found, strict=True) if category is None and not _is_gap(v))
+    new = [i for i, value in enumerate(values) if found[i] is None and not _is_gap(value)]
     # Older schemas do not list the first of two categories.
-    if warns and len(new) > ("values" not in learnt and len(known) == 1):
+    if len(new) > ("values" not in learnt and len(known) == 1) and np.isin(codes, new).mean() > rare:
         counted = repr(known[0]) if len(known) > len(learnt["held"]) else "none of the known values"
-        warnings.warn(f"column {learnt['name']!r} contains {new[0]!r:.40}, which was not seen in training: such rows "
-                      f"count as {counted}", stacklevel=2)
+        first = min(spell(values[i]) for i in new)
+        warnings.warn(f"column {learnt['name']!r} contains {first!r:.40}, which was not seen in training: such rows "
+                      f"count as {counted}; check its spelling", stacklevel=2)
     return codes, [*found, gap]
 
 

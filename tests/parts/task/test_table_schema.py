@@ -201,3 +201,13 @@ def test_tables_with_the_same_features_keep_their_own_schema(tmp_path):
     run = fl.run(fl.Experiment(task=first, partition=fl.IID(clients=2), rounds=1), out=tmp_path / "run", progress=False)
     stored = stored_schema.parse((run.path / "columns.json").read_bytes())
     assert stored["columns"][0]["mean"] == frame.age.iloc[first.load().index].mean()
+
+
+@pytest.mark.parametrize("unseen, warned", [(1, 0), (20, 1)])
+def test_a_test_table_may_have_a_rare_category_of_its_own(unseen, warned):
+    rng = np.random.default_rng(0)
+    frame = pd.DataFrame({"x": rng.normal(size=400), "roof": rng.choice([*"abc"], 400), "y": rng.integers(2, size=400)})
+    frame.loc[400 - unseen:, "roof"] = "d"
+    with warnings.catch_warnings(record=True, action="always") as said:
+        fl.from_frame(frame[:200], outcome="y", test=frame[200:])
+    assert len(said) == warned

@@ -15,6 +15,7 @@ from ....core.data.client_data import Data
 from ....core.data.headline import Headline
 from ....core.errors import BadInput
 from ....core.spec.part import part
+from ....core.spec.problem import Problem
 from ....readers.shipped import read_austen
 from ....readers.text.model_folder import fingerprint
 from ....readers.text.token_source import TokenSource
@@ -158,9 +159,10 @@ class Austen(TextTask):
     def remarks(self, plan):
         if self.tokenizer and self.common_tokens:
             data = plan.world.data
-            yield (f"accuracy and loss distinguish only the {len(data.labels) - 1:,} most frequent tokens; all others, "
-                   f"{100 * float((data.test_y == 0).float().mean()):.0f}% of the test samples, share one class. "
-                   "This is a reduced objective; clear task.common_tokens for the true loss and perplexity")
+            yield Problem(f"accuracy and loss distinguish only the {len(data.labels) - 1:,} most frequent tokens; all "
+                          f"others, {100 * float((data.test_y == 0).float().mean()):.0f}% of the test samples, share "
+                          "one class. This is a reduced objective",
+                          "clear task.common_tokens for the true loss and perplexity")
 
     def phrase(self):
         if self.models_language:

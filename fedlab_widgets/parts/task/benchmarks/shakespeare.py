@@ -11,6 +11,7 @@ from pydantic import Field
 from ....core.data.client_data import Data
 from ....core.errors import BadInput
 from ....core.spec.part import part
+from ....core.spec.problem import Problem
 from ....readers.download_sources import PREPARING, Progress, from_hub
 from ....readers.images.leaf_json import VOCABULARY_NAMES, tokens
 from ..base import WINDOW
@@ -85,8 +86,8 @@ class Shakespeare(Downloadable):
 
     def remarks(self, plan: Any) -> Iterable[str]:
         if plan.experiment.net.name in ("mlp", "logistic"):
-            yield (f"net = {plan.experiment.net._title} treats token IDs as quantities and learns little from text; "
-                   "choose char_lstm or char_transformer")
+            yield Problem(f"net = {plan.experiment.net._title} treats token IDs as quantities and learns little from "
+                          "text", "choose char_lstm or char_transformer")
 
     def phrase(self) -> str:
         who = f"a random sample of {self.roles:,} roles" if self.roles else "all roles"
