@@ -103,6 +103,7 @@ nav:
       - reference/parts.md
       - API: [api.md]   # docs_hooks.py adds its pages
       - command-line.md
+      - reference/automatic-values.md
       - reference/privacy-details.md
       - results.md
       - reference/measurements.md
