@@ -167,7 +167,7 @@ MANY_SMALL_CLIENTS = {
 
 
 def averaging(lr: float, aggregate: dict[str, Any], attack: dict[str, Any]) -> dict[str, Any]:
-    """No attack applies to both rankings and weights, so each of FRL's rivals faces the one that the authors use."""
+    """No attack applies to both rankings and weights, so each of FRL's rivals faces one of its own."""
     training = sgd(lr=lr, epochs=2, batch=8, momentum=0.9)
     return training | {"aggregate": aggregate, "attack": attack | {"malicious": 0.2}}
 

@@ -12,7 +12,7 @@ from ...core.language import language, translate_label
 from ...core.spec.bibliography import expand
 from ...core.spec.part import Part, catalogue
 from .. import labels
-from ..demonstrations.papers import papers
+from ..demonstrations.papers import paper_of, papers
 from ..experiment import Evaluation, Experiment
 from ..paths import slot_path
 from ..recipes import BOOK
@@ -138,10 +138,12 @@ def _entries() -> Iterator[tuple[str, _Entry]]:
                     labels.part_group_label(slot, cls.tag) if cls.tag else "",
                     1 if slot in (*ALONE, "privatise") else 3)
     for name, recipe in BOOK.items():
-        yield f"method/{name}", _Entry(
-            labels.method_label(name), "Method", f"{labels.method_description(name)} {recipe.paper}".strip(),
-            labels.method_group_label(recipe.tag) if recipe.tag else "",
-            0 if labels.method_label(name) in papers() else 2)   # a paper comes before the part of the same name
+        entry = _Entry(labels.method_label(name), "Method", f"{labels.method_description(name)} {recipe.paper}".strip(),
+                       labels.method_group_label(recipe.tag) if recipe.tag else "", 2)
+        if (shown := paper_of(name)) and entry.label.startswith(shown.name):
+            # A paper's demonstration comes before the part, or another variant, of the same name.
+            entry.penalty, entry.names = 0, {_joined(_words(shown.name)): -1}
+        yield f"method/{name}", entry
     for name, paper in papers().items():
         if not paper.recipe:
             yield f"paper/{name}", _Entry(name, "Paper", paper.claim, expand(paper.source), 4)
