@@ -28,6 +28,7 @@ class Control(SetupPanel, w.ValueWidget):
         lambda control, value: control._write(value),
         "The number, or the name of the menu's entry.",
     )
+    description = ""  # `interact` reads it in ipywidgets 7, as on Colab
 
     def __init__(self, lab: LabState, notifier: Notifier, initial: Experiment, setting: str) -> None:
         e = lab.settings.experiment
