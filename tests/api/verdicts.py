@@ -19,7 +19,7 @@ CLOSE = 4  # tolerances: two points, or 4% of a value
 CONDITIONS = {BOOK["alie"].tag, BOOK["pid-iid"].tag}
 WORDS = {
     "beats": "beats",
-    "trails": "**trails**",
+    "trails": "trails",
     "equals": "equals",
     "close": "is close to",
     "undecided": "undecided against",
