@@ -28,8 +28,8 @@ def ask(question: str, answer: Any = None, *, texts: str | Path | None = None) -
     """Ask a question of the course, or answer it at once.
 
     Every attempt is saved in `answers.json`, in the notebook's folder. A number or choice earns one point if the first
-    attempt is right, and code if its last version is. *Show me* forfeits the point, and predictions earn none. Hints,
-    unreadable input and the right digits in the wrong unit cost nothing.
+    attempt is right, and code if any version is. *Show me* forfeits a point that is not yet earned, and predictions
+    earn none. Hints, unreadable input and the right digits in the wrong unit cost nothing.
 
     Args:
         question: The question's name, as given in the lesson.
@@ -90,10 +90,10 @@ def student(name: str | None = None) -> AnswerSheet:
         BadInput: The name is not valid.
     """
     file = AnswerFile()
-    sheet = file.read()
     if name is not None and (said := About().changed(by=name).by):   # a lesson may leave the name empty
-        sheet.name = said
-        file.write(sheet)
+        with file.changing() as sheet:
+            sheet.name = said
+    sheet = file.read()
     for question, answered in sheet.questions.items():
         if not answered.kind:
             mark_again(translations(question), answered)
@@ -119,6 +119,7 @@ class Ask(w.VBox):
         self.mark: Mark | None = None   # of the last answer given in this cell
         self._said = ""       # what is wrong with the last answer, in a sentence …
         self._again = False   # … which was none, and counts for nothing
+        self._revealed = False   # also after the point was earned, which the sheet does not record
         self.choices = [w.Button(description=plain(choice), layout=SHRINK) for choice in question.choices
                         if not question.several]
         self.ticks = [w.Checkbox(description=plain(choice), indent=False, layout=SHRINK) for choice in question.choices
@@ -160,6 +161,7 @@ class Ask(w.VBox):
 
     def show(self) -> None:
         """Show the answer, and why it is right."""
+        self._revealed = True
         self._keep(shown=True)
         self._draw()
 
@@ -181,23 +183,22 @@ class Ask(w.VBox):
 
     def _keep(self, one: Try | None = None, hints: int = 0, shown: bool = False) -> None:
         """Note what was done in the file, which another notebook may have changed. The same answer counts once."""
-        sheet = self.file.read()
-        sheet.name = sheet.name or os.environ.get(BY, "")
-        self.answered = kept = sheet.questions.setdefault(self.question.name, Answered())
-        kept.question, kept.kind = self.question.question, self.question.kind
-        last = kept.tries[-1] if kept.tries else None
-        if one and (last is None or (one.answer, one.right) != (self.question.current(last.answer), last.right)):
-            kept.tries.append(one)
-            hints += not one.right
-        kept.hints = min(kept.hints + hints, len(self.question.hints))
-        if shown and (self.question.check or not kept.points):   # a right number or choice leaves nothing to reveal
-            kept.shown = True
-        self.file.write(sheet)
+        with self.file.changing() as sheet:
+            sheet.name = sheet.name or os.environ.get(BY, "")
+            self.answered = kept = sheet.questions.setdefault(self.question.name, Answered())
+            kept.question, kept.kind = self.question.question, self.question.kind
+            last = kept.tries[-1] if kept.tries else None
+            if one and (last is None or (one.answer, one.right) != (self.question.current(last.answer), last.right)):
+                kept.tries.append(one)
+                hints += not one.right
+            kept.hints = min(kept.hints + hints, len(self.question.hints))
+            if shown and not kept.points:
+                kept.shown = True
 
     @property
     def done(self) -> bool:
         """Whether nothing is left to ask."""
-        return self.answered.shown or bool(self.answered.tries) and self.answered.tries[-1].right
+        return self._revealed or self.answered.shown or bool(self.answered.tries) and self.answered.tries[-1].right
 
     def _told(self) -> list[tuple[str, str]]:
         """What is said of the answers so far, each with its kind."""

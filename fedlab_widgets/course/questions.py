@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import glob
+import math
 import re
 import textwrap
 import tomllib
@@ -105,7 +106,7 @@ class Question(BaseModel):
         return "choice" if self.choices else "number"
 
     def wrong_unit(self, answer: str) -> bool:
-        """Whether a stored answer has the right digits in the wrong unit."""
+        """Whether a stored answer has the right digits in the wrong unit, or too few of them."""
         return self.kind == "number" and (mark := self.mark(answer)).right is False and bool(mark.said)
 
     def mark(self, given: Any) -> Mark:
@@ -123,9 +124,14 @@ class Question(BaseModel):
         except BadInput:
             return Mark(None, translate("“{given}” is not a number that can be read here. Write one like 5, 0.28, "
                                         "28% or 1/4.", given=_cut(text)))
-        right = any(map(self._near, numbers))
-        slip = self.unit and not right and any(self._near(number * by) for number in numbers for by in SLIPS)
-        return Mark(right, translate("The digits are right. Look at the unit.") if slip else "", text)
+        if any(map(self._near, numbers)):
+            return Mark(True, "", text)
+        # Any small multiple of a number is near zero.
+        if self.unit and self.answer and any(self._near(number * by) for number in numbers for by in SLIPS):
+            return Mark(False, translate("The digits are right. Look at the unit."), text)
+        if any(math.isclose(number, float(f"{self.answer:.3g}")) for number in numbers):   # as the lab shows it
+            return Mark(False, translate("That is rounded. Give more digits."), text)
+        return Mark(False, "", text)
 
     def _near(self, number: float) -> bool:
         """Within the tolerance, or the answer itself rounded to two digits, as in 1.3 for 1.27."""

@@ -24,7 +24,7 @@ WORDS = {word: n for words in SPELLED for n, word in enumerate(words)} | {
     "none": 0, "keine": 0, "ein": 1, "eine": 1, "half": 0.5, "halb": 0.5, "quarter": 0.25, "viertel": 0.25}
 FIGURES = r"""(?:\d{1,3}(?:[ ,.'’_\u00a0\u202f]\d{3})+(?!\d)(?:[.,]\d+)?|\d+(?:[.,]\d+)?|[.,]\d+)(?:e[-+]?\d+)?"""
 NUMBER = re.compile(rf"(?P<sign>[-+]\s?)?(?P<a>{FIGURES})(?:\s*(?P<how>/|\^|\*\*)\s*(?P<b>-?{FIGURES}))?", re.I)
-MINUS = str.maketrans("−–", "--")
+MINUS = re.compile(r"[−–]|\b(?:minus|negative?)\b\s*", re.I)
 
 
 def readings(text: str, unit: str = "") -> list[float]:
@@ -35,7 +35,7 @@ def readings(text: str, unit: str = "") -> list[float]:
     >>> readings("1,040"), readings("28 %"), readings("0,25", "%"), readings("20 kB", "bytes"), readings("about 1/4")
     ([1040.0, 1.04], [0.28], [0.25, 25.0], [20000.0], [0.25])
     """
-    text = text.translate(MINUS).strip()
+    text = MINUS.sub("-", text).strip()
     found = [*NUMBER.finditer(text)]
     if found:
         rest = NUMBER.sub(" ", text)
@@ -46,7 +46,7 @@ def readings(text: str, unit: str = "") -> list[float]:
         rest, named = text, [WORDS[word] for word in re.findall(r"[^\W\d]+", text.lower()) if word in WORDS]
         if len(named) != 1:
             raise BadInput("no number")
-        numbers = [float(named[0])]
+        numbers = [float(-named[0] if re.search(r"(?<!\w)-\w", text) else named[0])]
     if not all(map(math.isfinite, numbers)):
         raise BadInput("no finite number")
     words = [_singular(word) for word in re.findall(r"[%‰]|[^\W\d]+", rest.lower())]

@@ -49,14 +49,16 @@ class Collected:
     points: pd.DataFrame | None = None
 
     def __repr__(self) -> str:
-        more = f", answers of {len(self.answers)}" if len(self.answers) else ""
+        answering = (self.answers.tries > 0).sum()
+        more = f", answers of {answering}" if answering else ""
         more += f", {len(self.unread)} unread" if self.unread else ""
         return f"<Collected {len(self.data)} runs of {self.data.who.nunique()} people{more}>"
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict:
         """The figure; where plotly is not known, the tables follow it."""
         unread = [] if self.inputs is None else [self.inputs[~self.inputs.read]]
-        tables = [table.to_html(max_rows=60, index=False) for table in (self.data, self.answers, *unread) if len(table)]
+        answers = [self.answers] if self.answers.tries.any() else []
+        tables = [table.to_html(max_rows=60, index=False) for table in (self.data, *answers, *unread) if len(table)]
         shown = {"text/html": "".join(tables), "text/plain": repr(self)}
         with contextlib.suppress(BadInput):   # nobody has a reading yet
             figure = self.figure()._repr_mimebundle_()
@@ -117,10 +119,11 @@ def collect(folder: str | Path, *, depth: int | None = None, texts: str | Path |
     Every input is read, or listed with the reason why not. Stored numbers and choices are marked again, in any of the
     course's languages, and earn points as `fl.ask` describes. Code is never executed, so it keeps its stored mark.
 
-    A person is named by `fl.student`, else by the folder. Namesakes stay apart, as do hand-ins with contradictory
-    answers. The answer sheets within one student's folder are merged, and a copy of a run counts once. A run with a
-    wrong checksum is unread; checksums reveal damage, but are not signatures. Also unread are archives with over
-    200,000 entries or 4 GB, or nested in more than four others, and records over 1 GB or an eighth of the free memory.
+    A person is named by `fl.student`, else by the folder. Namesakes stay apart. The answer sheets within one student's
+    folder are merged, and a copy of a run counts once. A folder with contradictory, unnamed sheets is unread unless you
+    give `depth`. A run with a wrong checksum is unread; checksums reveal damage, but are not signatures. Also unread
+    are archives with over 200,000 entries or 4 GB, or nested in more than four others, and records over 1 GB or an
+    eighth of the free memory.
 
     Args:
         folder: A folder with one folder, zip or tar archive per person, or an archive of such a folder.
@@ -207,11 +210,11 @@ def _answers(found: HandIns, texts: str | Path | None) -> tuple[pd.DataFrame, pd
     def versions(name: str) -> list[Question]:
         return texts is not None and translations(name, texts) or translations(name)
 
-    students = dict[str, AnswerSheet]()
+    students = {who: AnswerSheet() for who in found.roster.who.values()}
     for one in found.work:
         if isinstance(one.item, AnswerSheet):
             found.notes[one] += _mark_again(one.item, versions)
-            questions = students.setdefault(found.roster.who[one], AnswerSheet()).questions
+            questions = students[found.roster.who[one]].questions
             for name, answered in one.item.questions.items():
                 questions[name] = answered.merged(questions.get(name, answered))
     totals, people = ["who", "points", "right", "shown", "tries", "hints"], sorted(students, key=str.lower)

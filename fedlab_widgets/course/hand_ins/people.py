@@ -34,11 +34,13 @@ class Person:
 @dataclass
 class Roster:
     """who: a label for each piece of work, different for different people. shelves: the folders whose entries were
-    taken for hand-ins. namesakes: the labels of people who gave the same name."""
+    taken for hand-ins. namesakes: the labels of people who gave the same name. ambiguous: the work of folders that may
+    hold one person or several."""
 
     who: dict[Work, str] = field(default_factory=dict)
     shelves: set[Parts] = field(default_factory=set)
     namesakes: list[str] = field(default_factory=list)
+    ambiguous: list[Work] = field(default_factory=list)
 
 
 def plain(parts: Parts) -> Parts:
@@ -63,11 +65,15 @@ def identify(work: Sequence[Work], unread: Iterable[Parts], root: str, wrapped: 
 
     def divide(some: Sequence[Work], level: int) -> None:
         for folder, group in _grouped(some, lambda one: homes[one][:level + 1]):
-            if not depth and any(len(homes[one]) > level + 1 for one in group) and _several_people(group):
+            may_be_shelf = not depth and any(len(homes[one]) > level + 1 for one in group)
+            if may_be_shelf and len(_names(group)) > 1:
                 roster.shelves.add(folder)
                 divide(group, level + 1)
+            elif may_be_shelf and _contradict(group):
+                roster.ambiguous += group
             else:
-                people.extend(_people_in(group, homes, "/".join(folder[start:] or folder[-1:]) or root))
+                place = "/".join(folder[start:] or folder[-1:]) or root
+                people.extend(_people_in(group, homes, folder, place))
 
     divide(work, start)
     same, taken = Counter(_key(person.name) for person in people), Counter[str]()
@@ -109,23 +115,28 @@ def _wrappers(homes: list[Parts], unread: list[Parts]) -> int:
     return shared if len({path[shared] for path in paths if len(path) > shared}) > 1 else 0
 
 
-def _several_people(group: Sequence[Work]) -> bool:
+def _names(group: Sequence[Work]) -> set[str]:
+    return {_key(one.name) for one in group if one.name}
+
+
+def _contradict(group: Sequence[Work]) -> bool:
+    """Whether two sheets answer a question differently, and no name shows that they are one person's."""
     sheets = {one: one.item for one in group if isinstance(one.item, AnswerSheet)}
-    return len({_key(one.name) for one in group if one.name}) > 1 or any(
-        sheets[a].contradicts(sheets[b]) and not (_second_sheet(a, b) or _second_sheet(b, a))
-        for a, b in combinations(sheets, 2))
+    return any(sheets[a].contradicts(sheets[b]) and not (_second_sheet(a, b) or _second_sheet(b, a))
+               for a, b in combinations(sheets, 2) if not (a.name and b.name))
 
 
 def _second_sheet(one: Work, main: Work) -> bool:
     """Whether a sheet lies within the folder of a named student's answers.json: a backup, or that of `de/`."""
     folder = main.parts[:-1]
-    return (main.parts[-1:] == (FILE,) and bool(main.name) and one.parts[:len(folder)] == folder
-            and _key(one.name) in (_key(main.name), ""))
+    return main.parts[-1:] == (FILE,) and bool(main.name) and one.parts[:len(folder)] == folder
 
 
-def _people_in(group: Sequence[Work], homes: dict[Work, Parts], place: str) -> Iterable[Person]:
+def _people_in(group: Sequence[Work], homes: dict[Work, Parts], hand_in: Parts, place: str) -> Iterable[Person]:
     """The people of one hand-in. An answer sheet names the owner of its folder, and so of unnamed work in it."""
     owners = {homes[one]: one.name for one in group if one.name and isinstance(one.item, AnswerSheet)}
+    if hand_in and len(_names(group)) == 1:
+        owners[hand_in] = next(one.name for one in group if one.name)
 
     def name(one: Work) -> str:
         folders = (homes[one][:end] for end in range(len(homes[one]), -1, -1))
@@ -133,8 +144,8 @@ def _people_in(group: Sequence[Work], homes: dict[Work, Parts], place: str) -> I
 
     for _, own in _grouped(group, lambda one: _key(name(one))):
         called = next((one.name for one in own if one.name), name(own[0]))
-        if _several_people(own):   # sheets that contradict each other, in one folder or in ada/ and ada.zip
-            for path, apart in _grouped(own, lambda one: one.parts if isinstance(one.item, AnswerSheet) else ()):
+        if _contradict(own):   # then ada/ and ada.zip may be two people's
+            for path, apart in _grouped(own, lambda one: one.parts[:len(hand_in)]):
                 yield Person(called, "/".join(path) or place, apart)
         else:
             yield Person(called, place, own)

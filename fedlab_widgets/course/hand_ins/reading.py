@@ -22,6 +22,8 @@ from .hand_in_files import ARCHIVE, UNSUPPORTED, Listing, Parts
 from .people import Roster, Work, identify, plain
 
 NO_WORK = "it contains no run and no answers.json"
+AMBIGUOUS = ("unnamed sheets in its folder answer a question differently, so they may be one student's or several; set "
+             "depth to the folder level that has one entry per student")
 
 
 @dataclass
@@ -55,6 +57,8 @@ def read_hand_ins(root: Path, depth: int | None) -> HandIns:
     packed = [parts for parts in found.unread if parts and (ARCHIVE.search(parts[-1]) or UNSUPPORTED.search(parts[-1]))]
     found.roster = identify(found.work, [*packed, *(parts[:-1] for parts in found.unread if parts not in packed)],
                             plain(wrapped or (root.resolve().name,))[0], wrapped, depth)
+    found.unread |= {one.parts: AMBIGUOUS for one in found.roster.ambiguous}
+    found.work = [one for one in found.work if one in found.roster.who]
     known = [*(one.parts for one in found.work), *found.unread]
     covered = {parts[:end] for parts in known for end in range(len(parts) + 1)}
     found.unread |= {parts: NO_WORK for parts in sorted(listing.paths - covered) if parts[:-1] in covered

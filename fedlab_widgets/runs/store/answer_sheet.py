@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime
 from pathlib import Path
 
@@ -10,12 +12,14 @@ from pydantic import BaseModel, ConfigDict, Field, computed_field
 from ...core.decoding import as_utf8
 from ...core.files import write_whole
 from ...drawing.html_table import html_table, tag
+from .folder_lock import locked
 
 FILE = "answers.json"
+LOCK = ".answers.lock"
 
 
 class Try(BaseModel):
-    """One answer. wrong_unit: only its unit is wrong, so it does not use up the first attempt."""
+    """One answer. wrong_unit: only its unit or rounding is wrong, so it does not use up the first attempt."""
 
     time: datetime
     answer: str
@@ -40,11 +44,13 @@ class Answered(BaseModel):
 
     @property
     def points(self) -> int:
-        """1 or 0. The first number or choice decides, and the last version of code."""
+        """1 or 0. The first number or choice decides, and any version of code that passed."""
         counted = [one for one in self.tries if not one.wrong_unit]
         if self.shown or self.kind == "prediction" or not counted:
             return 0
-        return int(counted[-1 if self.kind == "code" else 0].right)
+        if self.kind == "code":
+            return int(any(one.right for one in counted))
+        return int(counted[0].right)
 
     def merged(self, other: Answered) -> Answered:
         """Two of a student's records as one. Attempts are ordered by time, so starting again gains nothing."""
@@ -125,7 +131,17 @@ class AnswerFile:
             self.problem = self.problem or "read-only"
         return self.unsaved.get(self.path, there)
 
-    def write(self, sheet: AnswerSheet) -> None:
+    @contextmanager
+    def changing(self) -> Iterator[AnswerSheet]:
+        """The answers so far, which are saved afterwards. Another lesson's kernel waits until then."""
+        with ExitStack() as stack:
+            with suppress(OSError):   # a read-only folder, which `_write` reports
+                stack.enter_context(locked(self.path.with_name(LOCK), wait=-1))
+            sheet = self.read()
+            yield sheet
+            self._write(sheet)
+
+    def _write(self, sheet: AnswerSheet) -> None:
         """Replace the file whole, or keep the answers in memory."""
         try:
             if self.problem != "unreadable":

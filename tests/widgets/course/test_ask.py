@@ -1,6 +1,7 @@
 """Questions, hints and answers, as a student meets them with and without widgets."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import ipywidgets as w
@@ -202,6 +203,15 @@ def test_a_file_that_is_damaged_or_not_ours_is_left_alone(ask, text):
     KEPT.write_text(text)
     asked = ask("mean", 5)
     assert "Correct." in repr(asked) and "answers.json is damaged or holds" in repr(asked) and KEPT.read_text() == text
+
+
+def test_two_open_lessons_keep_each_others_answers(texts):
+    (texts / "first.toml").write_text("".join(f"[q{i}]\nquestion = 'x'\nanswer = {i}\n" for i in range(12)))
+    questions = [fl.ask(f"q{i}", texts=texts) for i in range(12)]
+    with ThreadPoolExecutor(2) as pool:
+        list(pool.map(lambda i: questions[i].answer(i), range(12)))
+    assert fl.student().points == 12
+    assert [*Path().iterdir()] == [KEPT]
 
 
 def test_whose_answers(ask, refused):

@@ -97,7 +97,8 @@ def test_answers_of_a_class(handed_in):
     found = fl.collect(handed_in)
     assert repr(found) == "<Collected 3 runs of 3 people, answers of 2>"
     assert found.answers.fillna("").values.tolist() == [
-        ["ada", 0, 1, 1, 2, 3, "right", "shown"], ["Eve", 0, 0, 0, 1, 0, "", "not yet"]]
+        ["ada", 0, 1, 1, 2, 3, "right", "shown"], ["ben", 0, 0, 0, 0, 0, "", ""], ["cem", 0, 0, 0, 0, 0, "", ""],
+        ["Eve", 0, 0, 0, 1, 0, "", "not yet"]]
     assert list(found.answers.columns) == ["who", "points", "right", "shown", "tries", "hints", "mean", "sent"]
     (handed_in / "ada" / "answers.json").write_text("{")
     with pytest.warns(UserWarning, match="answers.json was left out: it is damaged"):

@@ -66,7 +66,7 @@ def test_code_earns_its_point_only_if_it_passes_now(tmp_path, monkeypatch, capsy
         assert not point("weighted-mean", *wrong)
     capsys.readouterr()
     assert point("weighted-mean", weighted_mean) and capsys.readouterr().err == ""
-    assert not point("weighted-mean", "show me") and not point("weighted-mean", weighted_mean)
+    assert not point("weighted-mean", "show me")
 
 
 @pytest.mark.parametrize("name, answers, points", [
@@ -84,6 +84,22 @@ def test_student_teacher_and_nbgrader_count_the_same_points(ask, texts, monkeypa
     monkeypatch.setenv("NBGRADER_EXECUTION", "autograde")
     assert point(name, answers[-1], texts=texts) == points
     assert name == "code" or point(name, texts=texts) == points
+
+
+def test_an_earned_point_stays(ask, texts):
+    ask("code", lambda x: 2 * x)
+    ask("code", lambda x: helper_of_a_cell_that_has_not_run(x))   # noqa: F821
+    assert "return 2 * x" in repr(ask("code", "show me"))
+    assert fl.student().points == collect(".", texts=texts).points.code[0] == 1
+
+
+@pytest.mark.parametrize("name, answers, points", [
+    ("what-travels", ["1.29 kB"], 0), ("what-travels", ["1.29 kB", 1288], 1), ("what-travels", [1300, 1288], 0),
+    ("gap-over-both", [10, -5, 0], 0), ("gap-over-both", [0], 1)])
+def test_only_a_slip_is_free(texts, name, answers, points):
+    for answer in answers:
+        fl.ask(name, answer)
+    assert fl.student().points == collect(".").points[name][0] == points
 
 
 @pytest.mark.parametrize("answer", ["yes", "no"])

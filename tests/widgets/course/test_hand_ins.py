@@ -94,8 +94,14 @@ def test_namesakes_are_told_apart_and_named_in_a_warning(tmp_path, run):
 
 
 @pytest.mark.parametrize("files, depth, people", [
-    ({"mon/ada/answers.json": sheet(), "mon/ben/answers.json": sheet(answer="6"), "tue/cem/answers.json": sheet()},
-     None, ["mon/ada", "mon/ben", "tue"]),
+    ({"mon/ada/answers.json": sheet("Ada"), "mon/ben/answers.json": sheet("Ben"), "tue/cem/answers.json": sheet()},
+     None, ["Ada", "Ben", "tue"]),
+    ({"ada/one/answers.json": sheet("Ada L"), "ada/two/answers.json": sheet(question="r"), "ben/answers.json": sheet()},
+     None, ["Ada L", "ben"]),
+    ({"ada/one/answers.json": sheet("Ada"), "ada/two/answers.json": sheet("Ada", "6"), "ben/answers.json": sheet()},
+     None, ["Ada", "ben"]),
+    ({"ada/one/answers.json": sheet(), "ada/two/answers.json": sheet(answer="6"), "ben/answers.json": sheet()},
+     1, ["ada", "ben"]),
     ({"mon/ada/answers.json": sheet(), "mon/ben/answers.json": sheet(), "tue/cem/answers.json": sheet()},
      2, ["ada", "ben", "cem"]),
     ({"ada/one/answers.json": sheet("Ada"), "ada/two/answers.json": sheet("Ada", question="r"),
@@ -103,10 +109,22 @@ def test_namesakes_are_told_apart_and_named_in_a_warning(tmp_path, run):
     ({"ada_answers.json": sheet(), "ben_answers.json": sheet().decode().encode("utf-16")},
      None, ["ada_answers", "ben_answers"]),
     ({"anna/answers.json": sheet(), "anna.zip": packed({"answers.json": sheet(answer="6")}, ".zip")},
-     None, ["anna (anna.zip/answers.json)", "anna (anna/answers.json)"]),
+     None, ["anna", "anna (anna.zip)"]),
 ])
 def test_who_is_who(tmp_path, files, depth, people):
     assert fl.collect(write(tmp_path, files), depth=depth).answers.who.tolist() == people
+
+
+def test_a_folder_that_may_hold_one_student_or_two_is_unread(tmp_path):
+    files = {"mon/ada/answers.json": sheet(), "mon/ben/answers.json": sheet(answer="6"), "cem/answers.json": sheet()}
+    found = fl.collect(write(tmp_path, files))
+    assert found.points.who.tolist() == ["cem"]
+    assert [Path(path).parent.name for path in found.unread] == ["ada", "ben"]
+
+
+def test_every_hand_in_has_one_row_of_points(tmp_path, run):
+    files = under("ada/runs/a", run()) | under("ben/runs/a", run("Ben B")) | {"ben/week/answers.json": sheet()}
+    assert fl.collect(write(tmp_path, files)).points.values.tolist() == [["ada", 0, 0], ["Ben B", 1, 1]]
 
 
 def test_named_runs_in_a_shared_folder_are_grouped_by_name(tmp_path, run):

@@ -17,6 +17,7 @@ from fedlab_widgets.course.read_number import readings
     ("about 5 rows", "rows", 5), ("5 clients", "rows", 5), ("five", "", 5), ("Fünf", "", 5), ("half", "", 0.5),
     ("none", "", 0), ("1e-5", "", 1e-5), ("10^-5", "", 1e-5), ("2**10", "", 1024), ("−2", "", -2), ("- 2", "", -2),
     ("1.2 million", "", 1.2e6), ("20k", "", 20_000), ("x = 5", "", 5), ("tensor(5.)", "", 5), ("1000 ms", "s", 1),
+    ("minus 40", "points", -40), ("Negative 0.5", "", -0.5), ("minus five", "", -5), ("-five", "", -5),
 ])
 def test_what_is_understood(text, unit, number):
     assert any(found == pytest.approx(number, rel=1e-9) for found in readings(text, unit))
@@ -24,6 +25,7 @@ def test_what_is_understood(text, unit, number):
 
 def test_what_means_one_thing_only():
     assert readings("0.278") == [0.278] and readings("1234.567") == [1234.567] and readings("28 %") == [0.28]
+    assert readings("minus 48") == [-48]
 
 
 @pytest.mark.parametrize("text", ["", "many", "5 to 6", "5-6", "1 1/2", "10⁵", "½", "1/0", "9**9999", "nan", "1, 2"])
