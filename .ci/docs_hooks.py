@@ -23,7 +23,7 @@ from pydantic import BaseModel
 import fedlab_widgets as fl
 from fedlab_widgets.course.folder import notebooks
 from fedlab_widgets.course.slides.deck import COMMENT as SLIDE_COMMENT
-from fedlab_widgets.course.slides.typeset import as_mathml
+from fedlab_widgets.course.typeset import as_mathml
 
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))

@@ -18,8 +18,8 @@ from ..runs.store.about import BY, About
 from ..runs.store.answer_sheet import Answered, AnswerFile, AnswerSheet, Try
 from ..widgets.kit.explain import files
 from .grading import mark_again
-from .marked_text import html, plain
 from .questions import Mark, Question, find, translations
+from .typeset import html, literal, plain
 
 SHRINK = {"width": "auto", "min_width": "0"}
 
@@ -34,7 +34,7 @@ def ask(question: str, answer: Any = None, *, texts: str | Path | None = None) -
     Args:
         question: The question's name, as given in the lesson.
         answer: A number (`0.28`, `"28 %"`, `"1/4"`, `"20 kB"`), a choice or its letter, a list of choices, your
-            function or class for a coding exercise, `"hint"` or `"show me"`.
+            function or class for a coding exercise, a written answer, `"hint"` or `"show me"`.
         texts: A folder of your own questions, in TOML files; see the guide on teaching.
 
     Returns:
@@ -66,6 +66,8 @@ def _grade(asked: Ask, answer: Any, texts: str | Path | None) -> None:
     if answer is not None:
         with redirect_stderr(sys.stdout):   # nbgrader gives no point to a cell that prints a warning
             asked.answer(answer)
+    if not question.has_key:   # the cell's hidden test marks it, if anything does
+        return
     if question.check and asked.mark is None:
         raise AssertionError(f"{question.name}: code counts only if the cell passes it to fl.ask.")
     mark_again(translations(question.name, texts), asked.answered)
@@ -124,12 +126,13 @@ class Ask(w.VBox):
                         if not question.several]
         self.ticks = [w.Checkbox(description=plain(choice), indent=False, layout=SHRINK) for choice in question.choices
                       if question.several]
-        self.field = w.Text(description=translate("Your answer"), style={"description_width": "auto"},
-                            layout={"width": "14rem"})
+        field, width = (w.Textarea, "100%") if question.is_written else (w.Text, "14rem")
+        self.field = field(description=translate("Your answer"), style={"description_width": "auto"},
+                           layout={"width": width})
         self.field.on_msg(lambda _, message, __: self._checked() if message.get("event") == "submit" else None)
         self.check, self.help, self.solution = (
             w.Button(description=word, layout=SHRINK) for word in (
-                translate("Check"), translate("Hint"), translate("Show me")))
+                translate("Check") if question.has_key else translate("Save"), translate("Hint"), translate("Show me")))
         self.said, self.how, self.rule = w.HTML(), w.HTML(), w.HTML().add_class("fl-rule")
         for button, choice in zip(self.choices, question.choices, strict=False):
             button.on_click(lambda _, choice=choice: self.answer(choice))
@@ -147,7 +150,7 @@ class Ask(w.VBox):
             if isinstance(given, str) and given.strip().lower() in [word.lower() for word in words]:
                 return press()
         mark = self.mark = self.question.mark(given)
-        self._said, self._again = mark.said, mark.right is None
+        self._said, self._again = literal(mark.said), mark.right is None
         if mark.right is not None:
             self._keep(Try(time=_now(), answer=mark.answer, right=mark.right,
                            wrong_unit=self.question.wrong_unit(mark.answer)))
@@ -161,8 +164,9 @@ class Ask(w.VBox):
 
     def show(self) -> None:
         """Show the answer, and why it is right."""
-        self._revealed = True
-        self._keep(shown=True)
+        if self._has_solution:
+            self._revealed = True
+            self._keep(shown=True)
         self._draw()
 
     def _controls(self) -> w.Widget:
@@ -188,12 +192,18 @@ class Ask(w.VBox):
             self.answered = kept = sheet.questions.setdefault(self.question.name, Answered())
             kept.question, kept.kind = self.question.question, self.question.kind
             last = kept.tries[-1] if kept.tries else None
-            if one and (last is None or (one.answer, one.right) != (self.question.current(last.answer), last.right)):
+            if one and not self.question.has_key:   # nothing was learnt from the earlier answer
+                kept.tries = [one]
+            elif one and (last is None or (one.answer, one.right) != (self.question.current(last.answer), last.right)):
                 kept.tries.append(one)
                 hints += not one.right
             kept.hints = min(kept.hints + hints, len(self.question.hints))
             if shown and not kept.points:
                 kept.shown = True
+
+    @property
+    def _has_solution(self) -> bool:
+        return self.question.has_key and bool(self.question.solved() or self.question.explain)
 
     @property
     def done(self) -> bool:
@@ -206,6 +216,9 @@ class Ask(w.VBox):
         told = []
         if self._again:
             told.append(("again", self._said))
+        elif last and not question.has_key:
+            saved = translate("Saved: {answer}", answer=literal(last.answer))
+            told.append(("saved", f"{saved}\n\n{question.explain}"))
         elif last and last.right:
             told.append(("right", f"**{translate('Correct.')}** {question.explain}"))
         elif last and (self._said or not self.done):
@@ -237,7 +250,7 @@ class Ask(w.VBox):
         answered, done = self.answered, self.done
         self.said.value = "".join(f'<div class="fl-{kind}" role="status">{html(text)}</div>'
                                   for kind, text in self._told())
-        tried = {self.question.current(one.answer): one.right for one in answered.tries}
+        tried = {self.question.current(one.answer): one.right for one in answered.tries if self.question.has_key}
         for button, choice in zip(self.choices, self.question.choices, strict=False):
             button.disabled = done or choice in tried
             if choice in tried:
@@ -248,12 +261,16 @@ class Ask(w.VBox):
         self.how.value, self.rule.value = html(self._how()), html(self._rule())
         self.help.layout.display = None if not done and answered.hints < len(self.question.hints) else "none"
         began = answered.tries or answered.hints or not self.question.hints
-        self.solution.layout.display = None if not done and began else "none"
+        self.solution.layout.display = None if not done and began and self._has_solution else "none"
 
     def _rule(self) -> str:
         """How the point is earned, or what became of it."""
         if self.question.prediction:
             return translate("A prediction: it is not marked.")
+        if self.question.kind == "pending":
+            return translate("1 point if your last answer is correct. Your teacher marks it.")
+        if self.question.kind == "open":
+            return translate("Your teacher gets your last answer.")
         if self.answered.points:
             return translate("1 point earned.")
         if self.answered.shown:
@@ -272,8 +289,11 @@ class Ask(w.VBox):
         if question.check:
             return translate('Write it in a cell, then run `fl.ask("{question}", {name})`.',
                              question=question.name, name=question.wanted)
+        example = '"a"' if question.choices else '"…"' if question.is_written else "5"
+        if not question.has_key:
+            return translate('Answer with fl.ask("{question}", {example}).', question=question.name, example=example)
         return translate('Answer with fl.ask("{question}", {example}); "hint" and "show me" work as answers too.',
-                         question=question.name, example='"a"' if question.choices else "5")
+                         question=question.name, example=example)
 
     def __repr__(self) -> str:
         question = self.question

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from ..core.errors import BadInput
 from .questions import TEXTS, Question, find
+from .student_copy import student_copy
 
 MAGIC = re.compile(r"^([ \t]*)[%!]+[a-z](?!.*\bask\().*", re.M)
 
@@ -94,32 +95,36 @@ class Lesson:
         """A cell whose calls pass `answer(call)`, and find their questions where `copy_files` puts them."""
         lines = code.encode().splitlines(keepends=True)   # ast counts bytes
         for call in reversed(self.calls(code)):
-            node, texts = call.node, self._copied_texts(call.question)
+            node, texts = call.node, self.copied_texts(call.question)
             arguments = json.dumps(call.question.name, ensure_ascii=False), answer(call), texts and f"texts={texts!r}"
             new = f"{ast.unparse(node.func)}({', '.join(filter(None, arguments))})".encode()
             span = slice(node.lineno - 1, node.end_lineno)
             lines[span] = [lines[span][0][:node.col_offset] + new + lines[span][-1][node.end_col_offset:]]
         return b"".join(lines).decode()
 
-    def _copied_texts(self, question: Question) -> str:
+    def copied_texts(self, question: Question) -> str:
         """A folder per lesson, because an export puts lessons from several folders side by side."""
         texts = question.lesson.parent
         return "" if texts == TEXTS else f"questions/{self.path.stem}/{texts.resolve().name}"
 
-    def copy_files(self, target: Path) -> None:
+    def copy_files(self, target: Path, keys: bool = True) -> None:
         """Copy the lesson's own questions and checks, and the files in its folder that it names or imports."""
         names = {node.value for node in self.nodes if isinstance(node, ast.Constant) and isinstance(node.value, str)}
         names |= {f"{name}.py" for name in re.findall(r"^(?:from|import) (\w+)", "\n".join(self.code), re.M)}
         copies = {target / name: self.path.parent / name for name in names - {"answers.json", self.path.name}
                   if not Path(name).anchor and ".." not in name}
         for question in self.questions:
-            if texts := self._copied_texts(question):
+            if texts := self.copied_texts(question):
                 folder = question.lesson.parent
                 copies |= {target / texts / file.relative_to(folder): file
                            for file in (place / question.lesson.name for place in (folder, *folder.iterdir()))}
                 check = f"checks/{question.lesson.stem}.py"
                 copies[(target / texts).parent / check] = folder.parent / check
+        question_files = {question.lesson.name for question in self.questions}
         for copy, file in copies.items():
             if os.path.isfile(file):   # Path.is_file raises for a very long string
                 copy.parent.mkdir(parents=True, exist_ok=True)
-                shutil.copyfile(file, copy)
+                if not keys and file.name in question_files:
+                    copy.write_text(student_copy(file), encoding="utf-8")
+                else:
+                    shutil.copyfile(file, copy)

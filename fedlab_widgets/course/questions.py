@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from functools import lru_cache
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
-from typing import Annotated, Any, NamedTuple
+from typing import Annotated, Any, Literal, NamedTuple
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError, model_validator
 
@@ -37,12 +37,16 @@ class Mark(NamedTuple):
 
 
 class Question(BaseModel):
-    """A question of a lesson: for a number, for one or some of its choices, or for code that a check accepts."""
+    """A question of a lesson: for a number, for one or some of its choices, or for code that a check accepts.
+
+    Without an answer or a check, it collects a text or a vote.
+    """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     question: str
     answer: int | float | str | tuple[Text, ...] | None = None
+    hidden_key: Literal["", "number", "choice", "choices"] = ""   # the form of an answer that only the teacher has
     choices: tuple[Text, ...] = ()
     former_choices: tuple[Text, ...] = ()   # their earlier wording, in the same order: stored answers hold the text
     shuffle: bool = False      # reorder the buttons of a single choice; the choices keep their letters
@@ -60,12 +64,14 @@ class Question(BaseModel):
     def _can_be_answered(self) -> Question:
         if self.check:
             self.find_check()
+        elif self.answer is None:
+            return self
         elif self.choices:
             if lost := {*self.right} - {*self.choices} or not self.right and {"nothing"}:
                 raise ValueError(f"answer = {' and '.join(sorted(lost))} must be one of its choices, spelled "
                                  "exactly as there")
         elif not isinstance(self.answer, int | float):
-            raise ValueError("it needs a number as its answer, or choices, or a check")
+            raise ValueError("it needs a number as its answer, or choices; to collect a text, leave the answer out")
         return self
 
     @model_validator(mode="after")
@@ -89,16 +95,30 @@ class Question(BaseModel):
     @property
     def right(self) -> tuple[str, ...]:
         """The choices that are right."""
+        if self.answer is None:
+            return ()
         return self.answer if isinstance(self.answer, tuple) else (str(self.answer),)
 
     @property
     def several(self) -> bool:
         """Whether all that are right must be ticked."""
-        return isinstance(self.answer, tuple)
+        return isinstance(self.answer, tuple) or self.hidden_key == "choices"
+
+    @property
+    def has_key(self) -> bool:
+        """Whether an answer can be marked here."""
+        return bool(self.check) or self.answer is not None
+
+    @property
+    def is_written(self) -> bool:
+        """Whether it asks for a text."""
+        return not (self.has_key or self.choices or self.hidden_key)
 
     @property
     def kind(self) -> str:
         """What decides how it is graded; see `Answered.points`."""
+        if not self.has_key:
+            return "pending" if self.hidden_key and not self.prediction else "open"
         if self.prediction:
             return "prediction"
         if self.check:
@@ -113,6 +133,9 @@ class Question(BaseModel):
         """Whether an answer is right. What cannot be read is asked again, and counts for nothing."""
         if self.check:
             return self._mark_code(given)
+        if self.is_written:
+            text = str(given).strip()
+            return Mark(False, answer=text) if text else Mark(None, translate("Write an answer first."))
         return self._mark_choice(given) if self.choices else self._mark_number(given)
 
     def _mark_number(self, given: Any) -> Mark:
@@ -124,6 +147,8 @@ class Question(BaseModel):
         except BadInput:
             return Mark(None, translate("“{given}” is not a number that can be read here. Write one like 5, 0.28, "
                                         "28% or 1/4.", given=_cut(text)))
+        if not self.has_key:
+            return Mark(False, "", text)
         if any(map(self._near, numbers)):
             return Mark(True, "", text)
         # Any small multiple of a number is near zero.
@@ -201,8 +226,8 @@ class Question(BaseModel):
         return textwrap.indent(f"{asked}\n\n{choices}".strip(), "> ", lambda line: True)
 
     def solved(self) -> str:
-        """The right answer in words: "28 %", "its model", or code."""
-        if self.check:
+        """The right answer in words: "28 %", "its model", or code; empty without a key."""
+        if self.check or self.answer is None:
             return self.solution.strip()
         if self.choices:
             return together(self.right)
@@ -234,11 +259,16 @@ def find(name: str, texts: str | Path | None = None) -> Question:
     return _question(name, lessons[file][name], file, file)
 
 
-def translations(name: str, texts: str | Path | None = None) -> list[Question]:
-    """The question of that name in English and in every other language; empty if there is no such question."""
+def translations(name: str, texts: str | Path | None = None, key: Any = None) -> list[Question]:
+    """The question of that name in English and in every other language; empty if there is no such question.
+
+    key: the answer that a student's copy of the texts lacks.
+    """
     folder, found = TEXTS if texts is None else Path(texts), []
     for file in sorted(folder.glob("*.toml")):
         if english := _read(file, _changed(file)).get(name):
+            if key is not None:
+                english = english | {"answer": key}
             found.append(_question(name, english, file, file))
             found += [_question(name, _translated(english, there[name]), file, other)
                       for other in sorted(folder.glob(f"*/{glob.escape(file.name)}"))
@@ -268,8 +298,8 @@ def _translated(english: dict[str, Any], other: dict[str, Any]) -> dict[str, Any
 
 
 def _question(name: str, fields: dict[str, Any], lesson: Path, said_in: Path) -> Question:
-    if "choices" in fields and not isinstance(fields.get("answer"), list):
-        fields = {**fields, "answer": str(fields.get("answer"))}
+    if "choices" in fields and not isinstance(fields.get("answer"), list | None):
+        fields = {**fields, "answer": str(fields["answer"])}
     try:
         return Question(**{**fields, "name": name, "lesson": lesson})
     except ValidationError as error:

@@ -7,7 +7,7 @@ import os
 import re
 import shutil
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import pairwise
 from pathlib import Path
@@ -23,6 +23,8 @@ from .questions import Question
 
 DEFINED = re.compile(r"^(?:def|class) (\w+)", re.M)
 SOLUTION = "\n\n\n# Complete the code above, then delete the lines below.\n### BEGIN SOLUTION\n{}\n### END SOLUTION"
+HIDDEN_TESTS = ("\n### BEGIN HIDDEN TESTS\nfrom fedlab_widgets.course.grading import assert_point\n{}\n"
+                "### END HIDDEN TESTS")
 
 
 def teacher_folder(target: Path, course: Path | None = None) -> Path:
@@ -52,7 +54,7 @@ def teacher_folder(target: Path, course: Path | None = None) -> Path:
             shutil.copyfile(notes, target / "notes" / notes.name)
         (target / "source" / name).mkdir(parents=True)
         for folder, cells in (("solved", _solved(lesson)), (f"source/{name}", _assignment(lesson))):
-            lesson.copy_files(target / folder)
+            lesson.copy_files(target / folder, keys=folder == "solved")
             (target / folder / lesson.path.name).write_text(
                 json.dumps(lesson.note | {"cells": [*cells]}, indent=1, ensure_ascii=False), encoding="utf-8")
         title = re.match(r"#+ (.+)", "".join(line for cell in lesson.note["cells"][:1] for line in cell["source"]))
@@ -77,7 +79,8 @@ def write_slides(folder: Path, said: Callable[[str], None] = lambda lesson: None
         ran = run_notebook(path, partial(_with_answers, lesson), lesson.copy_files)
         for error in errors_of(ran):
             warnings.warn(f"a cell of {path.stem} failed ({error}); its slides lack its output", stacklevel=2)
-        (folder / "slides" / f"{path.stem}.html").write_text(page(deck(ran, lesson.asked_in)), encoding="utf-8")
+        slides = deck(ran, lesson.asked_in, path.parent)
+        (folder / "slides" / f"{path.stem}.html").write_text(page(slides), encoding="utf-8")
 
 
 def errors_of(ran: dict) -> list[str]:
@@ -139,10 +142,11 @@ def _assignment(lesson: Lesson) -> Iterator[dict]:
         for number, code in enumerate(_pieces(lesson, "".join(cell["source"]))):
             asked, metadata = lesson.asked_in(code), dict[str, Any]()
             del later[:len(asked)]   # a question that is asked again is graded the last time
-            marked = [one.name for one in asked if not one.prediction and one.name not in later]
+            marked = {one.name: one for one in asked if one.has_key and not one.prediction and one.name not in later}
             code = lesson.answered(code, _submitted if marked else lambda call: call.answer)
             if marked:
-                metadata = _nbgrader(marked[0], grade=True, locked=True, points=len({*marked}))
+                code += _hidden_tests(lesson, marked.values())
+                metadata = _nbgrader(next(iter(marked)), grade=True, locked=True, points=len(marked))
             elif written := [tasks.pop(name) for name in DEFINED.findall(code) if name in tasks]:
                 # Without a solution region nbgrader would replace the whole cell, and with it the starter code.
                 code += SOLUTION.format("\n\n\n".join(question.solution.strip() for question in written))
@@ -150,6 +154,13 @@ def _assignment(lesson: Lesson) -> Iterator[dict]:
             if number:
                 cell = cell | {"outputs": [], "metadata": {}} | ({"id": uuid4().hex} if "id" in cell else {})
             yield cell | {"metadata": cell["metadata"] | metadata, "source": code.splitlines(keepends=True)}
+
+
+def _hidden_tests(lesson: Lesson, questions: Iterable[Question]) -> str:
+    """The keys that the students' question files lack. nbgrader removes them for the release, and grades with them."""
+    tests = [f"assert_point({one.name!r}, {_key(one)}, {texts!r})"
+             for one in questions if (texts := lesson.copied_texts(one)) and not one.check]
+    return HIDDEN_TESTS.format("\n".join(tests)) if tests else ""
 
 
 def _nbgrader(name: str, **what: Any) -> dict:
@@ -167,15 +178,18 @@ def _right(call: Call) -> str:
     question = call.question
     if question.check:
         return question.wanted if question.solution else call.answer
-    if not question.choices:
-        return repr(question.answer)
-    return repr(list(question.right) if question.several else question.right[0])
+    return _key(question) if question.has_key else call.answer
+
+
+def _key(question: Question) -> str:
+    return repr(list(question.right) if question.several else question.answer)
 
 
 def _told(question: Question) -> str:
     choices = [f"- {choice}" for choice in question.choices]
     answer = f"```python\n{question.solved()}\n```" if question.check else question.solved()
-    unmarked = " *(unmarked)*" if question.prediction else ""
+    if question.has_key and not question.check:
+        answer = f"*Answer:* {answer}"
+    unmarked = " *(unmarked)*" if question.prediction or not question.has_key else ""
     return "\n\n".join(filter(None, [f"**{question.name}.** {question.question}{unmarked}", "\n".join(choices),
-                                     f"*Hints:* {' / '.join(question.hints)}", f"*Answer:* {answer}"
-                                     if not question.check else answer, question.explain]))
+                                     f"*Hints:* {' / '.join(question.hints)}", answer, question.explain]))

@@ -2,6 +2,7 @@
 
 import contextlib
 import csv
+import re
 import shutil
 
 import nbformat
@@ -25,6 +26,19 @@ answer = 7
 question = "Write `double`."
 check = "double"
 solution = "def double(x): return 2 * x"
+"""
+MORE = """
+[one]
+question = "Which?"
+choices = ["yes", "no"]
+answer = "no"
+explain = "SECRET"
+[some]
+question = "Which ones?"
+choices = ["x", "y", "z"]
+answer = ["x", "z"]
+[why]
+question = "Why?"
 """
 MIXED = ("def double(x):\n    ...\nfl.ask('twice', double, texts='texts')\nfl.ask('share', texts='texts')\n"
          "fl.ask('guess', texts='texts')\nfl.ask('ring-news')\nfl.ask('ring-news')")
@@ -89,6 +103,33 @@ def test_from_the_command_line(course, tmp_path, monkeypatch):
     shutil.copy(out / "solved/answers.json", out / "source/own")
     monkeypatch.setenv("NBGRADER_EXECUTION", "autograde")
     assert run(out / "source/own") == {"twice": 1, "share": 1, "ring-news": 1}
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:No run and no answers")
+@pytest.mark.parametrize("language", ["en", "de"])
+def test_an_assignment_is_marked_without_giving_students_a_key(course, tmp_path, monkeypatch, language):
+    root = course(MIXED, *(f"fl.ask('{name}', texts='texts')" for name in ("one", "some", "why")))
+    (root / "texts/own.toml").write_text(TEXTS + MORE)
+    (root / "texts/de").mkdir()
+    (root / "texts/de/own.toml").write_text("[one]\nchoices = ['ja', 'nein']\nanswer = 'nein'\nexplain = 'SECRET'")
+    student = teacher_folder(tmp_path / "out", root) / "source/own"
+    for file in filter(lambda path: path.is_file(), student.rglob("*")):
+        released = re.sub(r"BEGIN (SOLUTION|HIDDEN TESTS).*?END \1", "", file.read_text("utf-8"), flags=re.S)
+        assert not re.search(r"43\.25|2 \* x|SECRET|^answer", released, re.M), file
+
+    monkeypatch.setenv("FEDLAB_LANGUAGE", language)
+    with contextlib.chdir(student):
+        for name, answer in [("share", 40), ("share", "43,25"), ("share", "many"), ("one", "b"), ("some", "a"),
+                             ("guess", 7), ("why", "Because.")]:
+            fl.ask(name, answer, texts="questions/own/texts")
+    found = fl.collect(student, texts=root / "texts")
+    assert found.points.drop(columns="who").to_dict("records") == [{"points": 2, "share": 1, "one": 1, "some": 0}]
+    assert found.answers.why[0] == "Because."
+    with pytest.warns(UserWarning, match="one, share and some"):
+        fl.collect(student)
+    monkeypatch.setenv("NBGRADER_EXECUTION", "autograde")
+    assert run(student) == {"twice": 1, "share": 1, "one": 1}
 
 
 @pytest.mark.parametrize("cell", ["for name in names:\n    fl.ask(name)", "%time fl.ask('ring-news')",

@@ -9,8 +9,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.course.folder import course_source
 from fedlab_widgets.course.slides import deck, page
-from fedlab_widgets.course.slides.typeset import html
 from fedlab_widgets.course.teacher import asked_in, lessons, write_slides
+from fedlab_widgets.course.typeset import html
 from tests.cli.lesson_questions import questions_of
 
 FIGURE = {"data": [{"type": "scatter", "y": [1, 3]}], "layout": {}}
@@ -120,6 +120,19 @@ def test_a_notebook_of_another_form_has_slides_too():
 def test_formulas_are_mathml_and_prices_are_not():
     assert "<mfrac>" in html(r"$$F_k(w) = \frac{a_k}{2} w^2$$")
     assert html("In `$a$`, from $5 to $10.") == "<p>In <code>$a$</code>, from $5 to $10.</p>"
+
+
+@pytest.mark.parametrize("latex", [r"$$\begin{aligned} a &= b \\ c &= d \end{aligned}$$",
+                                   r"\begin{align} a &= b \\ c &= d \end{align}"])
+def test_aligned_formulas_have_a_row_each(latex):
+    assert html(latex).count("<mtr>") == 2 and "&amp;" not in html(latex)
+
+
+@pytest.mark.parametrize("picture", ["![a](my%20plot.png)", '<img width=300 src="my plot.png">', "![a](attachment:b)"])
+def test_a_slide_holds_its_pictures(tmp_path, picture):
+    (tmp_path / "my plot.png").write_bytes(b"abc")
+    cell = text(picture) | {"attachments": {"b": {"image/png": "YWJj"}}}
+    assert 'src="data:image/png;base64,YWJj"' in deck({"cells": [cell]}, asked_in, tmp_path)[0].text
 
 
 @pytest.mark.slow

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from ...core.errors import BadInput
 from ...core.text import listed
 from ...runs.report.differences import differing
-from ...runs.store.answer_sheet import AnswerSheet
+from ...runs.store.answer_sheet import WITHOUT_KEY, AnswerSheet
 from ...runs.store.run_list import Listed, row, titles
 from ..grading import mark_again
 from ..questions import Question, translations
@@ -36,7 +36,8 @@ class Collected:
     Attributes:
         data: One row per run.
         answers: One row per student: `points`, the number of questions that are `right` after any number of
-            attempts, and the state of each. A question named like a column appears as `answer: NAME`.
+            attempts, and the state of each; for a written answer or a poll, the answer itself. A question named like a
+            column appears as `answer: NAME`.
         unread: The reason why each skipped input could not be read, by path.
         inputs: One row per input, with `path`, `who`, `read` and a `note`.
         points: One row per student: the total, and 1 or 0 for each marked question that anyone answered.
@@ -163,19 +164,22 @@ def collect(folder: str | Path, *, depth: int | None = None, texts: str | Path |
     data, (answers, points) = _runs(found, root), _answers(found, texts)
     inputs = [(str(root.joinpath(*one.parts)), found.roster.who[one], True, "; ".join(found.notes[one]))
               for one in found.work] + [(path, "", False, why) for path, why in unread.items()]
-    for message in _warnings(unread, found.roster.namesakes):
+    for message in _warnings(unread, found):
         warnings.warn(message, stacklevel=2)
     return Collected(data, answers, unread, pd.DataFrame(sorted(inputs), columns=["path", "who", "read", "note"]),
                      points)
 
 
-def _warnings(unread: dict[str, str], namesakes: list[str]) -> Iterable[str]:
+def _warnings(unread: dict[str, str], found: HandIns) -> Iterable[str]:
     yield from (f"{path} was left out: {why}" for path, why in unread.items() if why != NO_WORK)
     if empty := [Path(path).name for path, why in unread.items() if why == NO_WORK]:
         more = f" and {len(empty) - 5:,} more; see .unread" if len(empty) > 5 else ""
         yield f"No run and no answers.json in {', '.join(empty[:5])}{more}"
-    if namesakes:
+    if namesakes := found.roster.namesakes:
         yield f"Several hand-ins give the same name and are kept apart: {listed(namesakes)}"
+    sheets = [one.item for one in found.work if isinstance(one.item, AnswerSheet)]
+    if pending := {name for sheet in sheets for name, one in sheet.questions.items() if one.kind == "pending"}:
+        yield f"The points lack {listed(sorted(pending))}; pass the folder with your keys as texts"
 
 
 def _runs(found: HandIns, root: Path) -> pd.DataFrame:
@@ -225,7 +229,7 @@ def _answers(found: HandIns, texts: str | Path | None) -> tuple[pd.DataFrame, pd
             for who, sheet in ((who, students[who]) for who in people)]
     answers = pd.DataFrame(rows, columns=[*totals, *columns.values()])
     points = pd.DataFrame([{columns[name]: one.points for name, one in students[who].questions.items()
-                            if one.kind != "prediction"} for who in people])
+                            if one.is_marked} for who in people])
     return answers, answers[["who", "points"]].join(points.fillna(0).astype(int))
 
 
@@ -234,9 +238,10 @@ def _mark_again(sheet: AnswerSheet, versions: Callable[[str], list[Question]]) -
     changed, unchecked = [], []
     for name, answered in sheet.questions.items():
         stored = [one.right for one in answered.tries]
-        if not mark_again(versions(name), answered) and stored:
+        was_marked = answered.kind not in WITHOUT_KEY
+        if not mark_again(versions(name), answered) and stored and was_marked:
             unchecked.append(name)
-        elif stored != [one.right for one in answered.tries]:
+        elif was_marked and stored != [one.right for one in answered.tries]:
             changed.append(name)
     return [f"{what}: {', '.join(names)}" for what, names in (
         ("stored mark corrected", changed), ("stored mark not checked", unchecked)) if names]

@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import base64
+import mimetypes
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+from urllib.parse import unquote
 
 from ..questions import Question
+from ..typeset import html
 from .shown import Shown, shown
-from .typeset import html
 
 TAG = "slide"
 MAX_CODE_LINES = 16  # longer starter code could not be read in a lecture hall
 COMMENT = re.compile(r"^<!-- *slide(?::(?P<title>[^\n]*?))? *(?P<text>\n.*?)??-->", re.M | re.S)
 HIDDEN = re.compile(r"</?details>|<summary>.*?</summary>|<!--.*?-->", re.S)
+IMAGE_TAG = re.compile(r"""<img\b[^>]*?\bsrc=["']([^"']+)["'][^>]*>""")
 HEADING = re.compile(r"#+ +(.+)")
 # A heading, or the lines up to a blank one. Comments and fenced code may contain blank lines.
 BLOCK = re.compile(r"^#+ .+|(?:^(?s:<!--.*?-->|```.*?```).*\n?|^(?!#+ ).*\S.*\n?)+", re.M)
@@ -42,7 +48,7 @@ class Slide:
     dense: bool = False
 
 
-def deck(note: dict, asks: Callable[[str], list[Question]]) -> list[Slide]:
+def deck(note: dict, asks: Callable[[str], list[Question]], folder: Path = Path()) -> list[Slide]:
     """Make the slides of a notebook that has run.
 
     Without any slide comment, every paragraph is a slide. Without any tag, every code cell counts as tagged.
@@ -50,6 +56,7 @@ def deck(note: dict, asks: Callable[[str], list[Question]]) -> list[Slide]:
     Args:
         note: The notebook's JSON.
         asks: Returns the questions that the code of a cell asks.
+        folder: The notebook's folder, in which its pictures are found.
 
     Returns:
         The slides, in the notebook's order.
@@ -72,9 +79,9 @@ def deck(note: dict, asks: Callable[[str], list[Question]]) -> list[Slide]:
             elif comment := COMMENT.match(block):
                 title = (comment["title"] or "").strip() or section
                 text = (comment["text"] or "") + "\n" + HIDDEN.sub("", block)
-                current = Slide(title, html(text))
+                current = Slide(title, _text(text, cell, folder))
                 slides.append(current)
-            elif not has_comments and (text := html(HIDDEN.sub("", block))):
+            elif not has_comments and (text := _text(HIDDEN.sub("", block), cell, folder)):
                 if block.startswith(("$$", "- ", "1. ", "|")) and current.text and _is_free(current, slides):
                     current.text += text  # a formula, list or table stays with its introduction
                 else:
@@ -107,6 +114,24 @@ def _blocks(cell: dict) -> Iterator[str]:
     if cell["cell_type"] == "markdown":
         # A comment begins a block even if no blank line precedes it.
         yield from BLOCK.findall(COMMENT.sub(r"\n\g<0>", cell["source"]))
+
+
+def _text(markdown: str, cell: dict, folder: Path) -> str:
+    """A slide's HTML, with its pictures inside. It has no links, which would lead away from it."""
+    text = html(IMAGE_TAG.sub(r"![](<\1>)", markdown), partial(_embedded, cell, folder))
+    return re.sub(r"</?a\b[^>]*>", "", text)
+
+
+def _embedded(cell: dict, folder: Path, address: str) -> str:
+    """A cell's attachment or a local picture as a data URL. Any other address stays."""
+    name = unquote(address)
+    if attachment := cell.get("attachments", {}).get(name.removeprefix("attachment:")):
+        kind, content = next(iter(attachment.items()))
+        return f"data:{kind};base64,{''.join(content)}"
+    kind = mimetypes.guess_file_type(name)[0] or ""
+    if kind.startswith("image/") and (folder / name).is_file():
+        return f"data:{kind};base64,{base64.b64encode((folder / name).read_bytes()).decode()}"
+    return address
 
 
 def _is_tagged(cell: dict) -> bool:

@@ -7,7 +7,7 @@ from html import escape
 from pathlib import Path
 
 from ...core.language import language, translate
-from .. import marked_text
+from .. import typeset
 from ..questions import Question
 from .deck import Slide
 from .figures import drawn
@@ -18,7 +18,7 @@ HERE = Path(__file__).parent
 
 def page(slides: list[Slide]) -> str:
     """The first slide names the page."""
-    title = marked_text.plain(slides[0].heading) if slides else ""
+    title = typeset.plain(slides[0].heading) if slides else ""
     pictures, script = drawn([slide.shown for slide in slides])
     look, moves = ((HERE / name).read_text(encoding="utf-8") for name in ("slides.css", "slides.js"))
     body = "\n".join(_slide(slide, i, len(slides), title, pictures) for i, slide in enumerate(slides, 1))
@@ -46,19 +46,20 @@ def _slide(slide: Slide, number: int, of: int, title: str, pictures: dict[int, s
 def _asked(question: Question, task: str) -> str:
     """The question with its choices; the answer is there, and hidden until it is asked for."""
     right = question.right if question.choices else ()
+    button = f'<button type="button">{translate("Show me")}</button>' if question.has_key or question.explain else ""
     choices = "".join(f'<li{" class=right" * (choice in right)}>{_inline(choice)}</li>' for choice in question.choices)
     if question.check:
         answer = f"<pre>{escape(question.solved())}</pre>" if question.solution else ""
     else:
-        answer = "" if question.choices else f"<p><b>{escape(question.solved())}</b></p>"
-    return (f'<div class="text">{marked_text.html(question.question)}</div>'
+        answer = "" if question.choices or not question.has_key else f"<p><b>{escape(question.solved())}</b></p>"
+    return (f'<div class="text">{typeset.html(question.question)}</div>'
             f'{f"<pre class=task>{escape(task)}</pre>" if task else ""}'
-            f'{f"<ol>{choices}</ol>" if choices else ""}<button type="button">{translate("Show me")}</button>'
-            f'<div class="answer">{answer}{marked_text.html(question.explain)}</div>')
+            f'{f"<ol>{choices}</ol>" if choices else ""}{button}'
+            f'<div class="answer">{answer}{typeset.html(question.explain)}</div>')
 
 
 def _inline(text: str) -> str:
-    return re.sub(r"</?p>", "", marked_text.html(text))
+    return typeset.MARKDOWN.renderInline(text)
 
 
 def _shown(one: Shown, several: bool, pictures: dict[int, str]) -> str:

@@ -16,6 +16,7 @@ from .folder_lock import locked
 
 FILE = "answers.json"
 LOCK = ".answers.lock"
+WITHOUT_KEY = ("open", "pending")
 
 
 class Try(BaseModel):
@@ -31,7 +32,9 @@ class Answered(BaseModel):
     """What became of a question. hints: how many were seen. shown: whether the answer was."""
 
     question: str = ""
-    kind: str = ""   # "number", "choice", "code" or "prediction"; earlier releases stored none
+    # "number", "choice", "code" or "prediction"; "open" for a written answer or a poll, and "pending" if only the
+    # teacher has the key. Earlier releases stored none.
+    kind: str = ""
     tries: list[Try] = Field(default_factory=list)
     hints: int = Field(0, ge=0)
     shown: bool = False
@@ -43,10 +46,14 @@ class Answered(BaseModel):
         return not self.shown and bool(self.tries) and self.tries[-1].right
 
     @property
+    def is_marked(self) -> bool:
+        return self.kind not in ("prediction", *WITHOUT_KEY)
+
+    @property
     def points(self) -> int:
         """1 or 0. The first number or choice decides, and any version of code that passed."""
         counted = [one for one in self.tries if not one.wrong_unit]
-        if self.shown or self.kind == "prediction" or not counted:
+        if self.shown or not self.is_marked or not counted:
             return 0
         if self.kind == "code":
             return int(any(one.right for one in counted))
@@ -62,7 +69,9 @@ class Answered(BaseModel):
 
     @property
     def state(self) -> str:
-        """What became of it, in a word."""
+        """What became of it, in a word; without a key, the last answer itself."""
+        if self.kind in WITHOUT_KEY and self.tries:
+            return self.tries[-1].answer
         return "right" if self.right else "shown" if self.shown else "not yet"
 
 
@@ -103,7 +112,7 @@ class AnswerSheet(BaseModel):
 
     def _repr_html_(self) -> str:
         """The same, and each question in a row."""
-        rows = [[name, one.state, len(one.tries), one.hints, "unmarked" if one.kind == "prediction" else one.points]
+        rows = [[name, one.state, len(one.tries), one.hints, one.points if one.is_marked else "unmarked"]
                 for name, one in self.questions.items()]
         head = ["question", "answer", "attempts", "hints", "points"]
         return tag("p", repr(self)) + (html_table(head, rows, row_headers=False) if rows else "")

@@ -35,7 +35,7 @@ def test_a_number_with_its_hints(ask):
         asked.field.value = typed
         press(asked, "Check")
         assert said in repr(asked)
-    assert "Hint" not in repr(asked) and "<b>Correct.</b>" in asked.said.value and asked.field.disabled
+    assert "Hint" not in repr(asked) and "<strong>Correct.</strong>" in asked.said.value and asked.field.disabled
     assert [(one["answer"], one["right"]) for one in kept("mean")["tries"]] == [
         ("4", False), ("3", False), ("2", False), ("5.04", True)]
     assert kept("mean")["hints"] == 2 and kept("mean")["right"] and not kept("mean")["shown"]
@@ -146,7 +146,7 @@ def test_code_is_shown(ask):
     asked = ask("code", "hint")
     assert "Hint: What is" in repr(asked)
     asked.answer("Show me")
-    assert "def double(x):\n    return 2 * x" in repr(asked) and "<pre>def double" in asked.said.value
+    assert "def double(x):\n    return 2 * x" in repr(asked) and "<code>def double" in asked.said.value
     assert "Not yet. Of 1 it makes 3" in repr(ask("code", lambda x: x + 2)), "it still says what is wrong"
 
 
@@ -212,6 +212,29 @@ def test_two_open_lessons_keep_each_others_answers(texts):
         list(pool.map(lambda i: questions[i].answer(i), range(12)))
     assert fl.student().points == 12
     assert [*Path().iterdir()] == [KEPT]
+
+
+def test_code_and_a_students_input_are_shown_as_written(texts):
+    (texts / "first.toml").write_text("[a]\nquestion = 'Is `a**2 + b**2` below 2**32, or *above*?'\nanswer = 5")
+    asked = fl.ask("a", "__x__ * y * <b>", texts=texts)
+    assert "Is a**2 + b**2 below 2**32, or above?" in repr(asked)
+    assert "<code>a**2 + b**2</code> below 2**32, or <em>above</em>" in asked.children[0].value
+    assert "__x__ * y * <b>" in repr(asked) and "__x__ * y * &lt;b&gt;" in asked.said.value
+
+
+def test_a_question_without_a_key_collects_the_last_text_or_vote(texts):
+    (texts / "first.toml").write_text("[why]\nquestion = 'Why?'\n[poll]\nquestion = 'x'\nchoices = ['yes', 'no']")
+    why, poll = fl.ask("why", texts=texts), fl.ask("poll", texts=texts)
+    for text in ("A draft.", "Two\nlines.", " "):
+        why.field.value = text
+        press(why, "Save")
+    for button in ("yes", "no", "yes", "no"):
+        press(poll, button)
+    poll.answer("show me")
+    assert fl.ask("why", texts=texts).field.value == "Two\nlines."
+    for found in (fl.collect("."), fl.collect(".", texts=texts)):
+        assert found.answers[["why", "poll", "shown"]].values.tolist() == [["Two\nlines.", "no", 0]]
+        assert found.points.values.tolist() == [["student", 0]]
 
 
 def test_whose_answers(ask, refused):
