@@ -20,6 +20,7 @@ Values = Sequence[float] | np.ndarray
 
 NEGLIGIBLE_FRACTION = 0.005  # of a metric that is shown in percent or points
 NEGLIGIBLE_SHARE = 0.01  # of the value of any other metric
+LARGE = 6  # tolerances: three points, or 6% of a value
 SEEDS_FOR_INTERVAL = 5  # with fewer, the t interval is so wide that it hides large effects
 
 
@@ -95,7 +96,8 @@ class Effect:
         """1 if the metric clearly rose, -1 if it clearly fell, and otherwise 0."""
         if self.is_negligible:
             return 0
-        least = self.tolerance if self.by_seed else 0
+        is_large = abs(self.difference) > LARGE * self.tolerance
+        least = self.tolerance if self.by_seed and not is_large else 0
         return int(self.low > least) - int(self.high < -least)
 
     @property
