@@ -76,13 +76,13 @@ class AuditTab(w.VBox):
         self.summary = Summary(out)
         for control in {*self.controls.values(), *self.groups.columns, *self.groups.ranges}:
             control.observe(lambda _: self._fade(True), "value")
-        rows = [self.groups if role == "group" else explained(self.controls[role], WORDS[word], name=word).add_class(
+        rows = [self.groups if role == "group" else explained(self.controls[role], WORDS[word]).add_class(
             "fl-field") for role, (_, word) in ROLES.items()]
-        press = w.HBox([explained(self.button, WORDS["audit"], name="audit"), self.status],
+        press = w.HBox([explained(self.button, WORDS["audit"]), self.status],
                        layout=w.Layout(align_items="center", grid_gap="12px"))
         self.below = w.VBox([*rows, self.said, press], layout=w.Layout(width="auto", display="none"))
         about = w.HTML(f"{LOOK}{FADED}<p>{ABOUT} <b>{HERE}</b></p>", layout=wide)
-        example = explained(self.example, WORDS["the example"], name="the example")
+        example = explained(self.example, WORDS["the example"])
         form = w.VBox([about, example, self.chooser, self.below, Names()], layout=wide)
         form.add_class("fl-form").add_class("fl-your-file")
         super().__init__([form, self.result], layout=w.Layout(width="100%"))

@@ -40,9 +40,9 @@ class Groups(w.VBox):
         self.ranges = [w.Text(description="Bins", continuous_update=False, layout=own,
                               style={"description_width": ""}) for _ in names]
         words = ["sensitive attribute", *["intersect with"] * (MOST_COLUMNS - 1)]
-        self._columns = [explained(column, WORDS[name], name=name).add_class("fl-field")
+        self._columns = [explained(column, WORDS[name]).add_class("fl-field")
                          for column, name in zip(self.columns, words, strict=True)]
-        self._ranges = [explained(box, CUT, name="bins").add_class("fl-field") for box in self.ranges]
+        self._ranges = [explained(box, CUT).add_class("fl-field") for box in self.ranges]
         for column in self.columns:
             column.observe(self._follow, "value")
         super().__init__([row for pair in zip(self._columns, self._ranges, strict=True) for row in pair], layout=layout)

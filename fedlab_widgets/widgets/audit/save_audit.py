@@ -50,7 +50,7 @@ class Summary(w.VBox):
         for kind, button in self.buttons.items():
             button.on_click(lambda _, kind=kind: self.status.work(lambda: self._work(kind), "Writing the summary …"))
         row = w.HBox([*self.buttons.values()], layout={"flex_flow": "row wrap", "grid_gap": "4px"})
-        super().__init__([explained(row, SUMMARY, name="the summary"), self.status, Names()], layout={"width": "auto"})
+        super().__init__([explained(row, SUMMARY), self.status, Names()], layout={"width": "auto"})
         self.add_class("fl-what-if")
 
     def show(self, audit: Audit, name: str) -> None:
@@ -118,7 +118,7 @@ def _hull(source) -> w.Widget:
     drawn.update_layout(paper_bgcolor="rgba(0,0,0,0)", plot_bgcolor="rgba(0,0,0,0)")
     drawn.update_xaxes(gridcolor="rgba(128,128,128,0.3)").update_yaxes(gridcolor="rgba(128,128,128,0.3)")
     drawn._config = {**drawn._config, "displayModeBar": False}   # its bar would lie over the title
-    about = explained(w.HTML(f"{LOOK}<p class=fl-hint>{ABOUT}</p>"), HULL, name="this plot")
+    about = explained(w.HTML(f"{LOOK}<p class=fl-hint>{ABOUT}</p>"), HULL)
     scrolls = w.Box([drawn], tabbable=True, layout={"overflow": "auto", "max_width": "100%"})
     return w.VBox([about, scrolls], layout={"width": "auto"}).add_class("fl-what-if").add_class("fl-hull")
 

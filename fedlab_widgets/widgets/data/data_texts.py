@@ -1,6 +1,6 @@
 """What "?" says in the panels for data and predictions of one's own, by what it stands beside."""
 
-from ..kit.field_texts import Word, explain
+from ..kit.glossary import GLOSSARY, Word
 
 HERE = "Your data stay on this kernel's machine, and are not sent anywhere."
 NO_HEADER = "The file has no header, so the columns are numbered. You can enter their names above."
@@ -62,7 +62,7 @@ WORDS = {
         "sex, or age group.",
         "Choose none to train without comparing groups."),
     "client": Word(
-        explain("client").sentence + " This column assigns each row to a client.",
+        GLOSSARY["client"].sentence + " This column assigns each row to a client.",
         "hospital: each hospital becomes one client.",
         "Choose none: the rows are then split by the partition in the settings."),
     "excluded columns": Word(
@@ -100,7 +100,7 @@ WORDS = {
         "granted: yes or no, not 0.83.",
         "Apply a threshold to scores in your spreadsheet first."),
     "client column of predictions": Word(
-        explain("client").sentence + " This column assigns each row to a client.",
+        GLOSSARY["client"].sentence + " This column assigns each row to a client.",
         "branch: each branch of a bank is a client.",
         "Choose none: the rows are then split at random among five synthetic clients."),
     "ID column of predictions": Word(

@@ -160,14 +160,14 @@ class FileChooser(w.VBox):
         self.names = w.Text(description="Column names", placeholder="age, sex, diagnosis", style=plain,
                             layout={"width": "auto", "min_width": "0"}, continuous_update=False)   # hidden on its own
         self.names.observe(self._renamed, "value")
-        self._names = explained(self.names, WORDS["column names"], name="column names").add_class("fl-field")
+        self._names = explained(self.names, WORDS["column names"]).add_class("fl-field")
         self._names.layout.display = "none"
         self.status, self.preview = Status(layout=wide), w.HTML(layout=wide)
         self.upload.on_msg(lambda _, message, pieces: self.status.guarded(lambda: self._receive(message, pieces)))
         self.go.on_click(lambda _: self._typed())
         path = w.HBox([self.path, self.go], layout=wide).add_class("fl-path")
-        super().__init__([explained(self.upload, WORDS["your file"], name="your file"),
-                          explained(path, WORDS["a path"], name="a path").add_class("fl-field"),
+        super().__init__([explained(self.upload, WORDS["your file"]),
+                          explained(path, WORDS["a path"]).add_class("fl-field"),
                           self._names, self.status, self.preview], layout=wide)
         self.add_class("fl-chooser")
 

@@ -87,14 +87,14 @@ class YourFile(w.VBox):
                  "sensitive attribute": self.sensitive, "intersect with": self.intersect,
                  "client": self.client, "excluded columns": columns, "missing values": self.missing,
                  "test split": self.split, "keeping a copy": self.keep}
-        rows = {name: explained(c, WORDS[name], name=name).add_class("fl-field") for name, c in named.items()}
+        rows = {name: explained(c, WORDS[name]).add_class("fl-field") for name, c in named.items()}
         self._rows = tuple(rows.values())
         self._ranking_rows = tuple(rows[name] for name in ("target", "kind of task", "client", "keeping a copy"))
-        text = explained(self.text, WORDS["text column"], name="text column").add_class("fl-field")
-        model = explained(self.model, WORDS["pretrained model"], name="pretrained model").add_class("fl-field")
+        text = explained(self.text, WORDS["text column"]).add_class("fl-field")
+        model = explained(self.model, WORDS["pretrained model"]).add_class("fl-field")
         self._text_rows = (*self._rows[:2], text, model, *self._rows[2:6], rows["keeping a copy"])
         self.choices = w.VBox(self._rows, layout=wide).add_class("fl-roles")
-        use = explained(self.button, WORDS["using these data"], name="using these data")
+        use = explained(self.button, WORDS["using these data"])
         self.below = w.VBox([self.choices, use, self.status, self.counts],
                             layout=w.Layout(width="auto", min_width="0", display="none")).add_class("fl-below")
         super().__init__([w.HTML(f"{LOOK}<p class=fl-here>{HERE}</p>", layout=wide), self.chooser, self.below, Names()],

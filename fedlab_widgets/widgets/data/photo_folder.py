@@ -73,7 +73,7 @@ class PhotoFolder:
         self.rows: list[w.Widget] = []
         for name, control in (named | {"test split": self.split}).items() if columns else ():
             control.observe(lambda _: on_edit(), "value")
-            self.rows.append(explained(control, WORDS[name], name=name).add_class("fl-field"))
+            self.rows.append(explained(control, WORDS[name]).add_class("fl-field"))
 
     def _offer_labels(self, _: Any = None) -> None:
         if self._table and (target := chosen(self.target)) is not None:

@@ -132,15 +132,15 @@ class LimitsPanel(w.VBox):
             "button_width": "auto", "description_width": "initial"}, layout={"width": "auto"})
         self.status, self.view, self.map = Status(), w.HTML(layout={"width": "auto"}), w.VBox()
         self.map.add_class("fl-map")
-        whose = explained(self.whose, WORDS["classifier"], name="classifier")
+        whose = explained(self.whose, WORDS["classifier"])
         whose.layout.display = None if of is not None else "none"
         super().__init__([
             explained(w.HTML("<h3>Best achievable accuracy</h3>").add_class("fl-heading"), "global disparity",
-                      "local disparity", "bits", name="in “Best achievable accuracy”"),
+                      "local disparity", "bits"),
             w.HTML(f"{LOOK}<p class=fl-hint>{ABOUT}</p>"),
-            w.VBox([explained(limit, WORDS["the limits"], name="a limit") for limit in held],
+            w.VBox([explained(limit, WORDS["the limits"]) for limit in held],
                    layout={"width": "40rem", "max_width": "100%"}),
-            whose, self.view, self.status, explained(self.map, WORDS["the map"], name="the map"), Names()])
+            whose, self.view, self.status, explained(self.map, WORDS["the map"]), Names()])
         self.add_class("fl-what-if").add_class("fl-limits")
         for control in (*self.boxes, self.whose):
             control.observe(self._ask, "value")

@@ -40,7 +40,7 @@ HELP = {AS_IS: "the partition as it was evaluated",
         BY_GROUP: "each group is concentrated at its own clients, which hold the fraction given by the skew",
         MASKED: "half of the clients hold samples whose label equals their group, and λ is the fraction placed so",
         LABELS: "every client has its own label distribution, and smaller α is more non-IID"}
-TERM = {BY_GROUP: "skew", MASKED: "masked", LABELS: "dirichlet alpha"}
+TERM = {BY_GROUP: "group skew", MASKED: "masked disparity", LABELS: "Dirichlet α"}
 DRAWS = 200      # tables that the band of the clients as they were is made from: the one in a run's record
 FEW_DRAWS = 20   # tables a band is made from with three groups or more: each one is an optimisation, 2 ms and more
 FEW_SAID = (f" With three or more groups the null range uses {FEW_DRAWS} permutations for a new "
@@ -142,7 +142,7 @@ class WhatIf(w.VBox):
         self.standing, self.hint, self.view = w.HTML(), w.HTML(), w.HTML(layout={"width": "auto"})
         self.train = w.Button(description="Train on this partition", icon="play", layout={"width": "max-content"},
                               tooltip="Start a run with this partition")
-        train = explained(self.train, "train on this split")
+        train = explained(self.train, "train on this partition")
         train.layout.display = None if on_train else "none"
         Thread(target=lambda: import_module("scipy.special"), daemon=True).start()   # Dirichlet needs it: 0.1 s
         self._scale = self._widest()
@@ -156,10 +156,10 @@ class WhatIf(w.VBox):
                      "demographic parity", "hidden attribute"),
             explained(self.criterion, "demographic parity", "equal opportunity", "equalised odds"), self.standing,
             _heading("What if the partition were different?", "what-if analysis"),
-            w.HTML(self._pinned), explained(self.choice, "split"),
+            w.HTML(self._pinned), explained(self.choice, "what-if partition"),
             self.hint, self.strength, train,
-            _heading("Disparity decomposition", "disparity decomposition", "redundant", "unique", "masked",
-                     "global disparity", "local disparity", "bits", "null range"), self.view,
+            _heading("Disparity decomposition", "disparity decomposition", "redundant disparity", "unique disparity",
+                     "masked disparity", "global disparity", "local disparity", "bits", "null range"), self.view,
             Folded("Full report", self.report), Names()])
         self.add_class("fl-what-if")
         self._chosen()
@@ -200,7 +200,7 @@ class WhatIf(w.VBox):
     def _chosen(self, _=None):
         kind = self.choice.value
         held = self._strengths.get(kind)
-        self.strength.children = [explained(held, TERM[kind], name=held.box.description)] if held else []
+        self.strength.children = [explained(held, TERM[kind])] if held else []
         said = "." if kind == AS_IS else f"; {ANEW}."
         said += FEW_SAID * (self._many and kind != AS_IS)
         self.hint.value = f"<p class=fl-hint>{NAMES[kind]}: {HELP[kind]}{said}</p>"
@@ -279,4 +279,4 @@ def _strengths(groups: int) -> dict[str, Strength]:
 
 
 def _heading(text: str, *terms: str) -> w.Widget:
-    return explained(w.HTML(f"<h3>{text}</h3>").add_class("fl-heading"), *terms, name=f"in “{text}”")
+    return explained(w.HTML(f"<h3>{text}</h3>").add_class("fl-heading"), *terms)

@@ -80,7 +80,7 @@ class Field(Node):
     def __init__(self, host, path: str, name: str, word: field_texts.Word, kind: Kind, scale: Scale | None = None,
                  accepts_auto: bool = False):
         self.host, self.path, self.kind, self.word, self.scale = host, path, kind, word, scale
-        self.control = explained(kind.make(description=name, style=host.style, layout=host.wide), word, name=name)
+        self.control = explained(kind.make(description=name, style=host.style, layout=host.wide), word)
         host.on_edit(self.control, self._typed)
         self.slider = self._slider(name) if scale else None
         self.auto = auto_checkbox(host, path, name) if accepts_auto else None

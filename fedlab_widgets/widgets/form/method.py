@@ -13,6 +13,7 @@ from ...experiments.paths import differences, owner_at, value_at
 from ...experiments.recipes import BOOK, GROUPS
 from ..kit import field_texts
 from ..kit.controls import Kind
+from ..kit.glossary import GLOSSARY
 from ..kit.menu import Menu
 from ..state.settings.menu_entries import about
 from ..state.settings.menu_groups import grouped
@@ -35,7 +36,7 @@ class Method(Field):
     """The recipes as a menu; beneath it what the chosen one is for, and what was changed since."""
 
     def __init__(self, host: FormState):
-        super().__init__(host, "method", "method", field_texts.explain("method"), Kind(Menu, str, str))
+        super().__init__(host, "method", "method", GLOSSARY["method"], Kind(Menu, str, str))
         self.says = w.HTML(layout=host.wide).add_class("fl-says")
         self.box = w.VBox((self.row, self.says), layout=host.wide)
 

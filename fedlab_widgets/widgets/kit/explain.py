@@ -12,29 +12,27 @@ from urllib.parse import quote
 
 import ipywidgets as w
 
-from .field_texts import Word, explain, page
+from .field_texts import Word, page
 from .ipywidgets_7 import set_tooltip
 
 STATIC = Path(__file__).parents[1] / "static"
 EXPORT = "export default { render };"
 
 
-def explained[Shown: w.DOMWidget](widget: Shown, *terms: str | Word, name: str = "") -> Shown:
+def explained[Shown: w.DOMWidget](widget: Shown, *terms: str | Word) -> Shown:
     """The widget, whose label or heading can be clicked to read what is said of the terms.
 
-    terms: words of the glossary, paths of fields, or `Word`s of your own. name: what a `Word` is called. The page needs
-    a `style.Names` in a box around it. Raises BadInput for an unknown term.
+    terms: keys of the glossary, or one `Word`. The page needs a `style.Names` in a box around it.
 
     >>> explained(w.Button(description="Speed"), "speed").tooltip[:60]
     'The speed sets how long a run takes on the screen. It does n'
     """
-    told = {(name if isinstance(term, Word) else term): term if isinstance(term, Word) else explain(term)
-            for term in terms}
+    told = page(*terms)
     speaker = _speaker(widget)
     if not (isinstance(speaker, w.Button) and speaker.tooltip):   # a button says what it does
-        set_tooltip(speaker, page(told))
+        set_tooltip(speaker, told)
         if isinstance(speaker, (w.Dropdown, w.Text, w.Checkbox)):   # ipywidgets 8 shows no tooltip beside their labels
-            speaker.add_class(f"fl-told={quote(page(told))}")
+            speaker.add_class(f"fl-told={quote(told)}")
     return widget
 
 

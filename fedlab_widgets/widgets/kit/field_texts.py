@@ -6,24 +6,21 @@ The English labels and descriptions are those of `experiments.labels`. A field o
 
 from __future__ import annotations
 
-import difflib
 import typing
-from collections.abc import Mapping
 
 from pydantic import BaseModel
 
-from ...core.errors import BadInput
 from ...core.imports import is_built_in
 from ...core.language import language, speaking, translate, translate_label
 from ...core.spec.auto import AUTO, auto_names
 from ...core.spec.data_fields import shown
 from ...core.spec.field_errors import allowed
-from ...core.spec.part import Part, Spec, catalogue
+from ...core.spec.part import Part, Spec
 from ...experiments import labels
-from ...experiments.experiment import Evaluation, Experiment
+from ...experiments.experiment import Evaluation
 from ...experiments.labels.setting_texts import malicious_text
 from ...experiments.supplied import SUPPLIED, hidden_fields
-from .glossary import ALSO, GLOSSARY, Word, headword
+from .glossary import GLOSSARY, Word
 
 # The glossary term that explains a field. Keys are `slot.field` for parts, and the field's name for the experiment.
 TERMS = {"task": "dataset", "partition": "non-IID", "partition.clients": "client",
@@ -85,37 +82,6 @@ def of_field(cls: type[BaseModel], name: str) -> Word:
     if word:
         return Word(word.sentence + limits, f"{word.example} {usual}", word.lesson)
     return Word(about + limits, usual, TRY)
-
-
-def explain(path_or_term: str) -> Word:
-    """(sentence, example, lesson) of a term ("masked") or of a field ("local.lr", "privatise.central_dp.clip").
-
-    Raises BadInput for a word that is neither.
-    """
-    if known := headword(path_or_term):
-        return GLOSSARY[known]
-    for cls, name in _owners(path_or_term):
-        return of_field(cls, name)
-    near = difflib.get_close_matches(path_or_term.strip().lower(), [*GLOSSARY, *ALSO], 1)
-    raise BadInput(f"{path_or_term!r} is neither a term nor a field"
-                   + (f"; did you mean {near[0]!r}?" if near else f"; the terms are {', '.join(GLOSSARY)}"))
-
-
-def _owners(path: str):
-    """The classes that have the field a path ends in: `slot.field`, `slot.part.field`, `slot.list.0.field`."""
-    *steps, name = path.split(".")
-    if not steps:
-        yield from ((Experiment, name),) if name in Experiment.model_fields else ()
-        return
-    shelves = catalogue()
-    if steps[0] == "evaluate" and name in Evaluation.model_fields:
-        yield Evaluation, name
-    named = [cls for cls in shelves.get(steps[0], {}).values() if cls.name in steps[1:]]
-    for cls in named or shelves.get(steps[0], {}).values():
-        if name in cls.model_fields:
-            yield cls, name
-    if len(steps) > 1:   # a field of a part inside a part: any part that knows the name
-        yield from ((cls, name) for shelf in shelves.values() for cls in shelf.values() if name in cls.model_fields)
 
 
 def _part_of(annotation) -> type[Part] | None:
@@ -183,15 +149,16 @@ def _setting(called: str, value) -> str:
     return f"{called} {brief(value) if isinstance(value, Part) else spelled(value)}".strip()
 
 
-def page(told: Mapping[str, Word]) -> str:
-    """Words as the page takes them: a sentence, and on lines of their own an example and something to try. Where there
-    are several, each begins with its name."""
-    return "\n\n".join(_entry(word, name if len(told) > 1 else "") for name, word in told.items())
+def page(*terms: str | Word) -> str:
+    """Words, or terms of the glossary, as the page takes them: a sentence, and on lines of their own an example and
+    something to try. Where there are several, they are terms, and each begins with its name."""
+    return "\n\n".join(_entry(term, is_named=len(terms) > 1) for term in terms)
 
 
-def _entry(word: Word, name: str) -> str:
+def _entry(term: str | Word, is_named: bool) -> str:
     """One of them. A word that is not translated stays English as a whole."""
+    word = GLOSSARY[term] if isinstance(term, str) else term
     with speaking(language() if translate(word.sentence) != word.sentence else "en"):
-        called = f"{translate(labels.capitalised(headword(name) or name))}: " if name else ""
+        called = f"{translate(labels.capitalised(str(term)))}: " if is_named else ""
         return "\n".join([called + translate(word.sentence), translate("Example: {text}", text=translate(word.example)),
                           translate("Try: {text}", text=translate(word.lesson))])

@@ -258,84 +258,17 @@ GLOSSARY: dict[str, Word] = {
         "Generate from the same prompt at 0, 0.7 and 1.5."),
 
     # The lab's controls
-    "headline": Word(
-        "A plot's headline is its value at the round slider. The sentence above it compares two runs at their "
-        "last common round.",
-        "+1.2 points means 1.2 more correct predictions per 100 samples.",
-        "Change one setting, predict which headline will move, and run again."),
     "horizontal axis": Word(
         "The horizontal axis shows a cost: rounds, megabytes, seconds, or simulated time, in which stragglers take "
         "longer. Seconds are wall-clock time unless the run simulates a network.",
         "A method that needs fewer rounds may still send more megabytes.",
         "Compare two runs by rounds and then by MB, and see whether the same one wins."),
-    "table view": Word(
-        "The table holds the same numbers as the plot, with the latest round first.",
-        "Row 12 is the evaluation after round 12.",
-        "Open the table from a plot's menu, for lines that are too close to tell apart or to copy a number."),
-    "comparison run": Word(
-        "The reference is the dashed line: the earlier run that differs least, or the one that you pin.",
-        "Where the accuracy lies above another run's line, this run is ahead.",
-        "Repeat a run with another seed to see how large a difference chance produces."),
-    "start": Word(
-        "Start trains a new model with the current settings.",
-        "The first run takes about eight seconds, so that you can watch it.",
-        "Run an example, change one setting, and press Start again."),
-    "pause": Word(
-        "Pause holds the run after the current step. Resume continues it.",
-        "A run paused after round 12 resumes with round 13 and ends with the same result.",
-        "Pause early, read the plots, and predict what happens next."),
-    "step": Word(
-        "Step trains one round and then pauses.",
-        "Three presses train rounds 1, 2 and 3.",
-        "Step through the first five rounds, where most of the learning happens."),
-    "stop": Word(
-        "Stop ends the run and keeps the completed rounds.",
-        "After stopping in round 12, eleven rounds can be compared and exported.",
-        "Stop a run that has converged, and compare its communication with a full run's."),
-    "reset": Word(
-        "Reset clears the plots and the comparison. Settings and saved runs are kept.",
-        "After a reset, the next run has nothing to be compared with.",
-        "Reset before you begin a new comparison."),
     "speed": Word(
         "The speed sets how long a run takes on the screen. It does not change any result.",
         "“watch” spreads 30 rounds over about eight seconds; “full speed” never waits.",
         "Choose “watch” to slow down every run, for example in a lecture."),
-    "example": Word(
-        "An example fills in the settings and trains, to demonstrate one effect.",
-        "In the attack example, one client in ten sends a poisoned update.",
-        "Run one, change the setting that it is about, and run again."),
     "forecast": Word(
         "The forecast estimates a run's time, communication, privacy budget and memory before it starts.",
         "The upload is exact if every round has the same clients; ≈ marks an estimate.",
         "Double the number of clients and see which values double."),
 }
-
-# Other names of the terms, in lower case.
-ALSO = {name: term for term, names in {
-    "client": ("clients",), "round": ("rounds",), "participation": ("client sampling",),
-    "local epoch": ("local epochs", "epoch"), "learning rate": ("step size",), "aggregator": ("aggregate",),
-    "non-IID": ("iid", "partition"), "Dirichlet α": ("dirichlet alpha", "alpha"), "group skew": ("skew",),
-    "heterogeneity": ("jensen-shannon",), "client data": ("partition picture",), "convergence": ("accuracy",),
-    "confidence interval": ("interval",), "fairness mitigation": ("fairness",), "demographic parity": ("parity",),
-    "demographic parity difference": ("parity gap", "rate gap"), "equal opportunity": ("opportunity",),
-    "equalised odds": ("equalized odds", "odds"), "disparity decomposition": ("decomposition", "disparity"),
-    "global disparity": ("global",), "unique disparity": ("unique", "atoms"), "redundant disparity": ("redundant",),
-    "masked disparity": ("masked",), "null range": ("band",), "hidden attribute": ("withheld",),
-    "fairness report": ("fairness panel",), "what-if analysis": ("what if",), "what-if partition": ("split",),
-    "train on this partition": ("train on this split",), "differential privacy": ("privacy", "dp"),
-    "privacy budget ε": ("epsilon", "ε", "privacy budget", "noise"), "δ": ("delta",), "clipping": ("clip",),
-    "malicious client": ("byzantine client", "malicious", "liar", "liars"), "compression": ("codec",),
-    "communication": ("upload", "download", "up and down", "up", "down", "bytes"), "context length": ("context",),
-    "headline": ("headline numbers",), "table view": ("table",), "comparison run": ("ghost", "run before"),
-    "pause": ("resume", "go on"), "example": ("examples", "quick start")}.items() for name in names}
-
-_HEADWORDS = {term.lower(): term for term in GLOSSARY} | ALSO
-
-
-def headword(term: str) -> str:
-    """The glossary's entry for a term or one of its other names; "" if there is none.
-
-    >>> headword("Byzantine client"), headword("non-iid"), headword("coffee")
-    ('malicious client', 'non-IID', '')
-    """
-    return _HEADWORDS.get(term.strip().lower().replace("_", " "), "")

@@ -28,7 +28,6 @@ import traitlets
 from ...core.federation import Connection
 from ...core.language import for_the_page, language, speaking
 from ...drawing.stage.stage import STYLE
-from ..kit import field_texts
 from ..kit.explain import files
 from ..kit.field_texts import page
 from .plotted_run import COLUMNS, FIELDS, NAMED, Advice, Choices, PlottedRun
@@ -45,10 +44,11 @@ ASKED = {"convergence": ("convergence", "primary metric", "worst client"), "loss
          "gap": ("demographic parity", "equal opportunity", "equalised odds", "confidence interval"),
          "clients": ("worst client",),
          **dict.fromkeys(("rates", "disparity", "advice"),
-                         ("disparity decomposition", "unique", "redundant", "masked", "bits", "band")),
-         "communication": ("communication", "codec"), "bought": ("communication", "codec"), "kinds": ("communication",),
+                         ("disparity decomposition", "unique disparity", "redundant disparity", "masked disparity",
+                          "bits", "null range")),
+         **dict.fromkeys(("communication", "bought"), ("communication", "compression")), "kinds": ("communication",),
          "updates": ("round picture",), "path": ("path of the model",),
-         "epsilon": ("epsilon", "delta")}   # what each plot's title opens
+         "epsilon": ("privacy budget ε", "δ")}   # what each plot's title opens
 LIVE = ("starting", "preparing", "running", "stopping")     # in any other state the snapshot is renewed at once
 
 
@@ -80,7 +80,8 @@ class Board(anywidget.AnyWidget):
     criterion = traitlets.Unicode("parity")            # the fairness criterion that the user has chosen
 
     def __init__(self, **traits: Any) -> None:
-        super().__init__(**traits)
+        told = {key: page(*terms) for key, terms in ASKED.items()}
+        super().__init__(told=told, sentences=for_the_page(), **traits)
         self._lock = threading.RLock()
         self._seq = 0
         self._run = PlottedRun()
@@ -100,14 +101,6 @@ class Board(anywidget.AnyWidget):
         self.trouble: Exception | None = None          # why the last message could not be sent, if it could not
         self.answered = threading.Event()              # set when a page was heard for the first time
         self.on_msg(self._asked)
-
-    @traitlets.default("told")
-    def _told(self) -> dict[str, str]:
-        return {key: _told(*terms) for key, terms in ASKED.items()}
-
-    @traitlets.default("sentences")
-    def _sentences(self) -> dict[str, str]:
-        return for_the_page()
 
     def show(self, run: PlottedRun, others: Sequence[PlottedRun] = ()) -> None:
         """Draw a run, beside the one of the others that it is `against`, or beside all on the same data."""
@@ -309,10 +302,6 @@ class Board(anywidget.AnyWidget):
             self.send(message, buffers)
         except Exception as error:                     # same: the page is a view, the run goes on without it
             self.trouble = error
-
-
-def _told(*terms: str) -> str:
-    return page({term: field_texts.explain(term) for term in terms})
 
 
 def _thinned(rows: np.ndarray, most: int) -> np.ndarray:

@@ -40,10 +40,6 @@ class Plane(anywidget.AnyWidget):
     chosen = traitlets.Int(None, allow_none=True).tag(sync=True)   # the client that is shown large
     sentences = traitlets.Dict().tag(sync=True)   # of the page, in another language than English
 
-    @traitlets.default("sentences")
-    def _sentences(self) -> dict[str, str]:
-        return for_the_page()
-
 
 class Boundary(w.VBox):
     """The panel. `hear` every event of a run, `flush` for the flusher of the lab: one message, when there is news.
@@ -56,9 +52,9 @@ class Boundary(w.VBox):
         self._scene: dict[str, Any] = {}
         self._answers: dict[str, Any] = {}
         self._history: list[dict[str, Any]] = []
-        self.plane = Plane()
+        self.plane = Plane(sentences=for_the_page())
         heading = w.HTML(f"<h3>{translate('Decision boundary')}</h3>").add_class("fl-heading")
-        super().__init__([explained(heading, BORDER, name="decision boundary"), self.plane], layout={"display": "none"})
+        super().__init__([explained(heading, BORDER), self.plane], layout={"display": "none"})
         self.add_class("fl-what-if")
 
     @classmethod

@@ -57,8 +57,7 @@ SHAPLEY = field_texts.Word(
     "If five equal clients raise the accuracy from 10% to 90%, each gets 16 points.",
     "Choose a partition with unequal sizes, and compare the values with the sample counts.")
 HELP = {**WORDS, "leave_one_out": LEAVE_ONE_OUT, "shapley": SHAPLEY,
-        "included": INCLUDED, "malicious": field_texts.explain("malicious client"),
-        "heterogeneity": field_texts.explain("heterogeneity")}
+        "included": INCLUDED, "malicious": "malicious client", "heterogeneity": "heterogeneity"}
 
 
 class _Shown(NamedTuple):
@@ -87,7 +86,7 @@ class ClientTable(anywidget.AnyWidget):
 
     _esm = files("language.js", "words.js", "tables.js", "alike.js", "clients.js")
     _css = files("tables.css", "clients.css", "alike.css", "words.css")
-    help = traitlets.Dict({name: page({name: word}) for name, word in HELP.items()}).tag(sync=True)
+    help = traitlets.Dict({name: page(word) for name, word in HELP.items()}).tag(sync=True)
     table = traitlets.Dict().tag(sync=True)
     alike = traitlets.Dict().tag(sync=True)
 

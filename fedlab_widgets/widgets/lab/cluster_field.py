@@ -49,7 +49,7 @@ class ClusterField(w.VBox):
         self.button.on_click(lambda _: self.connect())
         self._watching: threading.Thread | None = None
         row = w.HBox([self.address, self.button], layout=w.Layout(flex_flow="row wrap", grid_gap="4px"))
-        super().__init__([explained(row, CLUSTER, name="a Ray cluster"), self.said, self.machines])
+        super().__init__([explained(row, CLUSTER), self.said, self.machines])
         self.show(False)
 
     def show(self, wanted: bool) -> None:

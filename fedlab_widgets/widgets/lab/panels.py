@@ -149,7 +149,7 @@ class Panels:
         panel.flush(now=is_at_rest)
 
     def _clients_page(self) -> w.Widget:
-        heading = explained(w.HTML("<b>Data per client</b>"), "partition picture", "heterogeneity")
+        heading = explained(w.HTML("<b>Data per client</b>"), "client data", "heterogeneity")
         return w.VBox([heading, self.table, self.contributions])
 
     def _privacy_page(self) -> w.Widget:

@@ -40,7 +40,7 @@ class RemedyView(w.HBox):
         self.button = w.Button(description=translate("Run without mitigation"), layout={
             "width": "auto", "display": "none"}, tooltip=translate("Train with the same settings, to compare"))
         self.button.on_click(lambda _: self.compare())
-        beside = w.VBox([explained(heading, ABOUT, name="the mitigation"), self.words, self.button])
+        beside = w.VBox([explained(heading, ABOUT), self.words, self.button])
         super().__init__([self.picture, beside], layout={"display": "none"})
         self.add_class("fl-what-if").add_class("fl-remedy")
 

@@ -52,8 +52,8 @@ class RunBar(w.VBox):
             explained(self.speed, "speed"),
             explained(self.devices, "device"),
             self.cluster,
-            explained(self.workers, WORKERS, name="workers"),
-            explained(self.chunk, CHUNK, name="a chunk"),
+            explained(self.workers, WORKERS),
+            explained(self.chunk, CHUNK),
         ]
         super().__init__([self.clear, *controls])
         self.add_class("fedlab-pace")

@@ -74,7 +74,7 @@ class ServerView(w.VBox):
         for tick, defence in zip(self.ticks, DEFENCES, strict=True):
             tick.observe(lambda change, defence=defence: self._ticked(defence, change["new"]), "value")
         heading = w.HTML(f"<h3>{translate('What does the server see?')}</h3>").add_class("fl-heading")
-        row = w.HBox([explained(heading, SEEN, name="what the server sees"), *self.ticks],
+        row = w.HBox([explained(heading, SEEN), *self.ticks],
                      layout={"flex_flow": "row wrap", "grid_gap": "0 16px", "align_items": "center"})
         super().__init__([row, self.pictures], layout={"display": "none"})
         self.add_class("fl-what-if").add_class("fl-server-view")

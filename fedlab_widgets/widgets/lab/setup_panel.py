@@ -19,7 +19,6 @@ from ...core.spec.part import WATCHERS
 from ...core.threads import one_thread
 from ...experiments.experiment import Experiment
 from ...experiments.paths import within
-from ..kit import field_texts
 from ..kit.explain import files
 from ..kit.field_texts import page
 from ..state.lab_state import LabState
@@ -75,7 +74,7 @@ class SetupPanel(anywidget.AnyWidget):
         self._answered = ""
         self._is_loaded = self._is_handling = False
         self._listed: Experiment | None = None  # for which the menus were read and marked
-        words = {key: page({term: field_texts.explain(term)}) for key, (_, term) in CONTROLS.items()}
+        words = {key: page(term) for key, (_, term) in CONTROLS.items()}
         super().__init__(cells=[*ROWS] if show is None else [[]], help=words, sentences=for_the_page())
         self.on_msg(lambda _widget, message, _buffers: self.handle(message))
         lab.observe(self.draw, ["changes", "subject", "replaced"])

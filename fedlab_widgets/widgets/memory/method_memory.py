@@ -58,11 +58,11 @@ class Inside(w.VBox):
         self._round = w.HTML("latest", layout={"min_width": "3.5em"})
         picker = w.HBox([w.Label("Round"), self.slider, self._round],
                         layout={"width": "22rem", "max_width": "100%", "align_items": "center", "grid_gap": "8px"})
-        controls = w.HBox([explained(picker, WORDS["round"], name="round"),
-                           explained(self.numbers, WORDS["values"], name="values")],
+        controls = w.HBox([explained(picker, WORDS["round"]),
+                           explained(self.numbers, WORDS["values"])],
                           layout={"flex_flow": "row wrap", "grid_gap": "2px 20px"})
         inside = w.VBox([explained(w.HTML("The state that the method keeps between rounds"),
-                                   WORDS["method state"], name="method state"), controls, self.pictures])
+                                   WORDS["method state"]), controls, self.pictures])
         self.section = Folded("Method state", inside, selected_index=0)
         super().__init__([self.section], layout={"display": "none"})
         self.add_class("fl-what-if").add_class("fl-inside-method")

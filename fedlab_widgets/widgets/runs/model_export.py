@@ -42,7 +42,7 @@ class ModelExport(w.VBox):
                                tooltip="Export the model into the run's folder",
                                layout=w.Layout(width="auto", align_self="flex-start"))
         self.button.on_click(lambda _: self.status.work(self.save, "Saving the model …"))
-        super().__init__([explained(self.button, SAVE, name="Save the model"), self.status, self.declare])
+        super().__init__([explained(self.button, SAVE), self.status, self.declare])
 
     def show(self, run: Run) -> None:
         self.run, self.button.disabled = run, False

@@ -57,7 +57,7 @@ class ShowCode(w.VBox):
         self.button = w.Button(description="Show code", icon="code", tooltip="The same experiment in Python",
                                layout=w.Layout(width="auto"))
         self.button.on_click(self._press)
-        super().__init__([explained(self.button, CODE, name="Show code"), self.text, self.save, self.status])
+        super().__init__([explained(self.button, CODE), self.text, self.save, self.status])
         self.add_class("fedlab-code")
 
     def _press(self, _: w.Button) -> None:
@@ -126,8 +126,8 @@ class Keep(w.VBox):
         self.model, self.page = ModelExport(start_with), page_button(self.save_page, self.status)
         self.new_sample = NewSample()
         super().__init__([self.new_sample,
-                          explained(w.HTML("<b>Methods text</b>"), METHODS, name="the methods text"), self.text,
-                          explained(self.button, SAVE, name="Save the figures"), self.page, self.status, self.model])
+                          explained(w.HTML("<b>Methods text</b>"), METHODS), self.text,
+                          explained(self.button, SAVE), self.page, self.status, self.model])
 
     def show(self, run: Run) -> None:
         """Describe what has ended."""

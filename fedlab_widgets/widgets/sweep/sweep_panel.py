@@ -121,9 +121,9 @@ class SweepPanel(w.VBox):
         self.table, self.plot = SweepGrid(), w.HTML(layout={"flex": "1 1 24rem"})
         self.bar, self.status, self.told, self._shared = w.HTML(), w.HTML(), w.HTML(), w.HTML()
         self.export = SweepExport(lambda: (self.sweep, self.metric.value, self.kind.value))
-        controls = [explained(w.HBox([*self.buttons.values()]), WORDS["start and stop"], name="Start and Stop"),
-                    explained(self.metric, WORDS["metric"], name="the metric"),
-                    explained(self.kind, WORDS["plot"], name="the plot"), self.export.button, self.export.page]
+        controls = [explained(w.HBox([*self.buttons.values()]), WORDS["start and stop"]),
+                    explained(self.metric, WORDS["metric"]),
+                    explained(self.kind, WORDS["plot"]), self.export.button, self.export.page]
         super().__init__([w.HBox(controls).add_class("fl-sweep-row"), self.tuning, self.bar, self.export.status,
                           w.HBox([self.table, self.plot]).add_class("fl-sweep-results"), self.told,
                           self._shared, self.status, self.export.methods, self.export.code, Names()])

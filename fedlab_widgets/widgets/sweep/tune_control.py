@@ -30,7 +30,7 @@ class TuneControl(w.HBox):
         self.tick = w.Checkbox(bool(tune), description=translate("Tune"), indent=False, layout={"width": "auto"})
         self.box = w.Text(", ".join(tune or ()) or "0.03, 0.1, 0.3", continuous_update=False, style=auto,
                           description=translate("Tuned settings") if tune else translate("Learning rates"))
-        super().__init__([explained(self.tick, TUNING, name="Tune"), self.box])
+        super().__init__([explained(self.tick, TUNING), self.box])
         self.add_class("fl-sweep-row")
         self.tick.observe(lambda _: self.lock(False), "value")
         self.lock(False)

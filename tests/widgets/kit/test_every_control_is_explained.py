@@ -87,7 +87,5 @@ def test_a_heading_speaks_for_what_stands_beneath_it():
     pytest.importorskip("ipywidgets", minversion="8")   # for `tooltip`
     own = field_texts.Word("A knob turns.", "Left.", "Right.")
     box = w.VBox([w.HTML(description="Knobs"), w.Text()])
-    assert explained(box, own, name="the knob") is box
+    assert explained(box, own) is box
     assert box.children[0].tooltip == "A knob turns.\nExample: Left.\nTry: Right."
-    with pytest.raises(fl.BadInput, match="neither a term nor a field"):
-        explained(w.Text(), "knob")

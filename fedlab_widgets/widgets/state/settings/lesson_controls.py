@@ -115,7 +115,7 @@ def _help(e: Experiment, path: str) -> str:
     """The explanation of a field, or its label if it has none, as a keyword of the user's function."""
     owner, name = owner_at(e, path)
     is_field = name in type(owner).model_fields
-    return page({name: field_texts.of_field(type(owner), name)}) if is_field else number_label(e, path)
+    return page(field_texts.of_field(type(owner), name)) if is_field else number_label(e, path)
 
 
 def _options(e: Experiment, path: str) -> tuple[Any, ...]:

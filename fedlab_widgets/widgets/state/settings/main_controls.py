@@ -27,14 +27,14 @@ from .privacy_questions import ANSWERS, DP_SGD, DP_SGD_LABELS, answers_of
 from .trial import USUAL
 from .user_code import OWN, menu_key
 
-# Key -> (label, the glossary term or field that explains it).
-CONTROLS = {"task": ("Dataset", "task"), "clients": ("Clients", "client"),
-            "participation": ("Participation", "participation"), "partition": ("Partition", "non-iid"),
-            "parameter": ("Parameter", "non-iid"), "device": ("Device", "device"), "rounds": ("Rounds", "round"),
+# Key -> (label, the glossary term that explains it).
+CONTROLS = {"task": ("Dataset", "dataset"), "clients": ("Clients", "client"),
+            "participation": ("Participation", "participation"), "partition": ("Partition", "non-IID"),
+            "parameter": ("Parameter", "non-IID"), "device": ("Device", "device"), "rounds": ("Rounds", "round"),
             "method": ("Method", "method"), "aggregate": ("Aggregator", "aggregator"),
             "fairness": ("Fairness", "fairness mitigation"), "privatise": ("Privacy", "differential privacy"),
-            "epsilon": ("ε", "epsilon"), "attack": ("Attack", "byzantine client"),
-            "malicious": ("Malicious", "byzantine client"), "epochs": ("Local epochs", "local epoch"),
+            "epsilon": ("ε", "privacy budget ε"), "attack": ("Attack", "malicious client"),
+            "malicious": ("Malicious", "malicious client"), "epochs": ("Local epochs", "local epoch"),
             "encode": ("Compression", "compression"), "protect": ("Protect", "protected unit"),
             "trust": ("Trust", "trust model")}
 # The controls of the first screen, and those that More reveals.
@@ -201,7 +201,7 @@ def parameter_control(partition: Part, at: str = "partition", groups: int = 2) -
             if least := round(cast(Partition, partition).without_skew(groups).get(name, 0), 3):
                 stops = (least, *(stop for stop in stops if stop > least))
             return Control("slider", value, f"{at}.{name}", stops=stops,
-                           label=field_texts.label(cls, name), help=page({name: field_texts.of_field(cls, name)}))
+                           label=field_texts.label(cls, name), help=page(field_texts.of_field(cls, name)))
     inner = getattr(partition, "of", None)
     if isinstance(inner, Part):
         return parameter_control(inner, f"{at}.of", groups)
