@@ -35,31 +35,28 @@ EPILOG = "\n\n".join([
 app = typer.Typer(add_completion=False, no_args_is_help=True, pretty_exceptions_enable=False, epilog=EPILOG,
                   cls=GroupedCommands, help="See, teach and prototype federated learning. Begin with `fedlab lab`.")
 app.add_typer(site.app, name="site")
-Out = Annotated[Path | None, typer.Option(help="The run folder to create; it must not exist.", show_default=False)]
-Sets = Annotated[list[str] | None, typer.Option("--set", metavar="FIELD=VALUE", show_default=False,
-                                               help="Change a field; the value is JSON or a plain word. Repeatable.")]
-Device = Annotated[str | None, typer.Option(help="auto, cpu, cuda:0 …", show_default=False)]
+Out = Annotated[Path | None, typer.Option(help="The run folder to create; it must not exist.")]
+Sets = Annotated[list[str] | None, typer.Option("--set", metavar="FIELD=VALUE",
+                                                help="Change a field; the value is JSON or a plain word. Repeatable.")]
+Device = Annotated[str | None, typer.Option(help="auto, cpu, cuda:0 …")]
 # Numbers are read as texts: then the experiment itself says what is wrong with them, with the range.
-Rounds = Annotated[str | None, typer.Option(metavar="NUMBER", help="Number of rounds.", show_default=False)]
+Rounds = Annotated[str | None, typer.Option(metavar="NUMBER", help="Number of rounds.")]
 Seeds = Annotated[str, typer.Option(metavar="NUMBER", help="Number of runs, with seeds seed, seed + 1, …")]
-Folder = Annotated[Path, typer.Argument(metavar="FOLDER", help="A run folder.", show_default=False)]
-Shown = Annotated[Path, typer.Argument(metavar="FOLDER", show_default=False,
-                                       help="A run folder, or a folder that contains runs.")]
-SpecOut = Annotated[Path | None, typer.Option(metavar="SPEC.json", help="A new file for the settings.",
-                                              show_default=False)]
+Folder = Annotated[Path, typer.Argument(metavar="FOLDER", help="A run folder.")]
+Shown = Annotated[Path, typer.Argument(metavar="FOLDER", help="A run folder, or a folder that contains runs.")]
+SpecOut = Annotated[Path | None, typer.Option(metavar="SPEC.json", help="A new file for the settings.")]
 Single = Annotated[bool, typer.Option("--one-by-one", help="Train clients one after another (the reference path).")]
-Workers = Annotated[int | None, typer.Option(metavar="NUMBER", show_default=False,
+Workers = Annotated[int | None, typer.Option(metavar="NUMBER",
                                              help="Number of clients, or of seeds, that train at once.")]
-Chunk = Annotated[int | None, typer.Option(metavar="NUMBER", help="Number of clients that a worker trains together.",
-                                           show_default=False)]
-Cluster = Annotated[str | None, typer.Option(metavar="HOST:PORT", show_default=False,
+Chunk = Annotated[int | None, typer.Option(metavar="NUMBER", help="Number of clients that a worker trains together.")]
+Cluster = Annotated[str | None, typer.Option(metavar="HOST:PORT",
                                              help="Train on a Ray cluster; auto for one on this machine.")]
 Values = Annotated[list[str] | None, typer.Option(metavar="FIELD=A,B", help="Words or JSON values. Repeatable.")]
 Metrics = Annotated[list[str] | None, typer.Option(metavar="NAME", help="A metric for a sweep's table. Repeatable.")]
 
 
 def Column(what: str):   # noqa: N802  (a type, as those above)
-    return Annotated[str | None, typer.Option(metavar="COLUMN", help=what, show_default=False)]
+    return Annotated[str | None, typer.Option(metavar="COLUMN", help=what)]
 
 
 def console() -> Console:
@@ -72,13 +69,13 @@ def run(what: Annotated[str, typer.Argument(metavar="[RECIPE, SPEC.json or TABLE
         one_by_one: Single = False, workers: Workers = None, chunk: Chunk = None, cluster: Cluster = None,
         outcome: Column("For a table: the target column.") = None,
         client: Column("For a table: the column that identifies clients.") = None,
-        sensitive: Annotated[list[str] | None, typer.Option(metavar="COLUMN", show_default=False, help=(
+        sensitive: Annotated[list[str] | None, typer.Option(metavar="COLUMN", help=(
             "For a table: the sensitive attribute; repeat it for intersectional groups."))] = None,
-        exclude: Annotated[list[str] | None, typer.Option(metavar="COLUMN", show_default=False,
+        exclude: Annotated[list[str] | None, typer.Option(metavar="COLUMN",
                                                           help="A column to leave out; repeatable.")] = None,
-        include: Annotated[list[str] | None, typer.Option(metavar="COLUMN", show_default=False,
+        include: Annotated[list[str] | None, typer.Option(metavar="COLUMN",
                                                           help="A column of names or IDs to keep; repeatable.")] = None,
-        kind: Annotated[str | None, typer.Option(metavar="TASK", show_default=False,
+        kind: Annotated[str | None, typer.Option(metavar="TASK",
                                                  help="For a table: classification or regression.")] = None):
     """Run a recipe, a spec file or your own table, save the run folder and print the results."""
     from ..runs.run import run as go
@@ -94,10 +91,10 @@ def run(what: Annotated[str, typer.Argument(metavar="[RECIPE, SPEC.json or TABLE
 
 
 @app.command()
-def wish(words: Annotated[list[str], typer.Argument(metavar="WORDS", show_default=False)],
+def wish(words: Annotated[list[str], typer.Argument(metavar="WORDS")],
          start: Annotated[str, typer.Option(metavar="RECIPE or SPEC.json", help="The base settings.")] = "fedavg",
          out: SpecOut = None,
-         model: Annotated[str | None, typer.Option(metavar="FOLDER or URL", show_default=False,
+         model: Annotated[str | None, typer.Option(metavar="FOLDER or URL",
                                                    help="A language model for unrecognised words.")] = None,
          timeout: Annotated[str, typer.Option(metavar="SECONDS", help="Time limit for the language model.")] = "60",
          choice: Annotated[int, typer.Option(metavar="N", min=0, help="Confirm a choice that was offered.")] = 0):
@@ -156,11 +153,10 @@ def resume(folder: Folder, here: Annotated[bool, typer.Option(
 
 
 @app.command()
-def reproduce(name: Annotated[str | None, typer.Argument(metavar="[NAME]", show_default=False,
-                                                         help="A published setting, or all.")] = None,
-              seeds: Annotated[str | None, typer.Option(metavar="NUMBER", show_default=False,
+def reproduce(name: Annotated[str | None, typer.Argument(metavar="[NAME]", help="A published setting, or all.")] = None,
+              seeds: Annotated[str | None, typer.Option(metavar="NUMBER",
                                                         help="Runs per case; by default 3 or 5.")] = None,
-              case: Annotated[list[str] | None, typer.Option(metavar="NAME", show_default=False,
+              case: Annotated[list[str] | None, typer.Option(metavar="NAME",
                                                              help="One case and its control; repeatable.")] = None,
               out: Annotated[Path, typer.Option(help="The folder that holds the runs.")] = Path("runs/reproduce"),
               dry_run: Annotated[bool, typer.Option("--dry-run", help="Only print the expected time and the results "
@@ -186,10 +182,9 @@ def reproduce(name: Annotated[str | None, typer.Argument(metavar="[NAME]", show_
 
 
 @app.command()
-def tensor(folder: Folder, name: Annotated[str | None, typer.Argument(metavar="[NAME]", show_default=False)] = None,
-           client: Annotated[int | None, typer.Option(metavar="NUMBER", help="Read this client's state.",
-                                                      show_default=False)] = None,
-           out: Annotated[Path | None, typer.Option(help="A new .npy file to write.", show_default=False)] = None):
+def tensor(folder: Folder, name: Annotated[str | None, typer.Argument(metavar="[NAME]")] = None,
+           client: Annotated[int | None, typer.Option(metavar="NUMBER", help="Read this client's state.")] = None,
+           out: Annotated[Path | None, typer.Option(help="A new .npy file to write.")] = None):
     """List the tensors of a run's checkpoint, or read one of them."""
     from ..runs.run import open_run
     from .snapshot import tensor_text
@@ -242,17 +237,16 @@ def show(folder: Shown, metric: Metrics = None):
 def clients(what: Annotated[str, typer.Argument(metavar="[RECIPE or SPEC.json]")] = "fedavg", sets: Sets = None,
             like: Annotated[int, typer.Option(metavar="CLIENT", help="List the neighbours of this client.")] = 0,
             by: Annotated[str, typer.Option(help="What is compared: rows, features or labels.")] = "rows",
-            hashes: Annotated[int | None, typer.Option(help="Length of a signature.", show_default=False)] = None,
-            epsilon: Annotated[float | None, typer.Option(help="Local DP budget of a whole signature.",
-                                                          show_default=False)] = None,
-            k: Annotated[int | None, typer.Option(help="Number of clusters, if known.", show_default=False)] = None,
-            out: Annotated[Path | None, typer.Option(help="Write a spec file for IFCA, initialised from the clusters.",
-                                                     show_default=False)] = None):
+            hashes: Annotated[int | None, typer.Option(help="Length of a signature.")] = None,
+            epsilon: Annotated[float | None, typer.Option(help="Local DP budget of a whole signature.")] = None,
+            k: Annotated[int | None, typer.Option(help="Number of clusters, if known.")] = None,
+            out: Annotated[Path | None, typer.Option(
+                help="Write a spec file for IFCA, initialised from the clusters.")] = None):
     """Find similar clients and clusters from MinHash signatures of their data. Does not train."""
     from ..contrib.clustering.client_explorer import ClientExplorer
+    from .spec_file import check_free
 
-    if out is not None and out.exists():
-        raise BadInput(f"out = {str(out)!r} already exists; choose another file")
+    check_free(out)
     explorer = ClientExplorer(read(what, sets or [], None), by=by, hashes=hashes, epsilon=epsilon, k=k)
     print(explorer.text(like))
     if out is not None:
@@ -261,16 +255,14 @@ def clients(what: Annotated[str, typer.Argument(metavar="[RECIPE or SPEC.json]")
 
 
 @app.command("audit")
-def audit_(table: Annotated[str, typer.Argument(metavar="TABLE.csv", show_default=False)],
+def audit_(table: Annotated[str, typer.Argument(metavar="TABLE.csv")],
            prediction: Column("The model's predicted label.") = None, outcome: Column("The true label.") = None,
-           group: Annotated[list[str] | None, typer.Option(metavar="COLUMN", show_default=False, help=(
+           group: Annotated[list[str] | None, typer.Option(metavar="COLUMN", help=(
                "The sensitive attribute; repeat it for intersectional groups."))] = None,
            client: Column("The column that identifies clients, such as the hospital.") = None,
            id: Column("The column that identifies persons who have several rows.") = None,
-           favourable: Annotated[str | None, typer.Option(metavar="VALUE", help="The favourable label.",
-                                                          show_default=False)] = None,
-           out: Annotated[Path | None, typer.Option(help="Write a printable report, .html or .pdf.",
-                                                    show_default=False)] = None):
+           favourable: Annotated[str | None, typer.Option(metavar="VALUE", help="The favourable label.")] = None,
+           out: Annotated[Path | None, typer.Option(help="Write a printable report, .html or .pdf.")] = None):
     """Audit existing predictions for group fairness, from a table with one row per prediction. Does not train."""
     from .audit_table import audit_table
 
@@ -290,7 +282,7 @@ def list_():
 
 
 @app.command()
-def download(names: Annotated[list[str] | None, typer.Argument(metavar="[NAME]", show_default=False)] = None,
+def download(names: Annotated[list[str] | None, typer.Argument(metavar="[NAME]")] = None,
              force: Annotated[bool, typer.Option("--force", help="Download again even if cached.")] = False):
     """Download named datasets such as cifar10; without a name, list them."""
     from .download import download as fetch
@@ -299,7 +291,7 @@ def download(names: Annotated[list[str] | None, typer.Argument(metavar="[NAME]",
 
 
 @app.command()
-def lab(folder: Annotated[Path | None, typer.Argument(help="Where to put the course.", show_default=False)] = None,
+def lab(folder: Annotated[Path | None, typer.Argument(help="Where to put the course.")] = None,
         browser: Annotated[bool, typer.Option(help="Open a browser window.")] = True):
     """Open the lab in JupyterLab, with the lessons and tutorials (your own copy, unless run from a checkout)."""
     from ..course.folder import open_lab
@@ -309,7 +301,7 @@ def lab(folder: Annotated[Path | None, typer.Argument(help="Where to put the cou
 
 @app.command()
 def course(teacher: Annotated[Path, typer.Option(help="A new folder for solved lessons, notes, answers and slides.")],
-           source: Annotated[Path | None, typer.Argument(metavar="[COURSE]", show_default=False, help=(
+           source: Annotated[Path | None, typer.Argument(metavar="[COURSE]", help=(
                "A folder of your own or edited lessons. By default, the installed course."))] = None,
            slides: Annotated[bool, typer.Option(help="Also build slides, which runs each lesson once.")] = True):
     """Write the teacher's materials: solved lessons, notes, all answers, nbgrader assignments and slides."""
@@ -339,8 +331,7 @@ def grade(folder: Annotated[Path, typer.Argument(help="A folder with one folder 
 
 @app.command()
 def bench(works: Annotated[list[str] | None, typer.Argument(
-              metavar="[W1 … W5, W4s-1e3 … W4s-1e6, pid, robust, private, weighted, personalised]",
-              show_default=False)] = None,
+              metavar="[W1 … W5, W4s-1e3 … W4s-1e6, pid, robust, private, weighted, personalised]")] = None,
           repeats: Annotated[str, typer.Option(metavar="NUMBER", help="Number of timed rounds per workload.")] = "5",
           device: Device = None, raw: Annotated[bool, typer.Option(help="Also time a plain PyTorch loop.")] = True,
           extra: Annotated[bool, typer.Option("--extras", help="Also time other methods relative to FedAvg.")] = False,

@@ -8,8 +8,10 @@ import shutil
 from importlib.metadata import PackageNotFoundError, requires, version
 from pathlib import Path
 
+from packaging.requirements import Requirement
 from rich.console import Console
 
+from ..core.errors import BadInput
 from ..engine.forecast import size
 
 NEEDED_DISK = 200 * 10**6
@@ -29,7 +31,6 @@ def card():
     """The card to be tried: the first that torch sees, or Apple's. Raises BadInput where there is none."""
     import torch
 
-    from ..core.errors import BadInput
     from ..engine.build_world import pick_device
 
     if torch.cuda.is_available():
@@ -56,10 +57,9 @@ def checks():
             continue
         try:
             found = version(name)
-            fits = wanted is None or wanted.contains(found, prereleases=True)
-            yield fits, f"{name} {found}", f"pip install '{name}{wanted or ''}'"
+            yield wanted.contains(found, prereleases=True), f"{name} {found}", f"pip install '{name}{wanted}'"
         except PackageNotFoundError:
-            yield False, f"{name} is missing", f"pip install '{name}{wanted or ''}'"
+            yield False, f"{name} is missing", f"pip install '{name}{wanted}'"
     from ..widgets.lab.front_end import findings
 
     yield from () if colab else findings()
@@ -79,7 +79,6 @@ def checks():
         yield True, f"no CUDA GPU: runs use the CPU ({machine.processors()} cores)", ""
     free = shutil.disk_usage(Path.cwd()).free
     yield free > NEEDED_DISK, f"{size(free)} of disk free in {Path.cwd()}", "free up space, or run elsewhere with --out"
-    from ..core.errors import BadInput
     from ..readers import shipped as readers
 
     for name, read in (("adult", readers.read_adult), ("mnist", readers.read_mnist), ("digits", readers.read_digits)):
@@ -92,12 +91,8 @@ def checks():
 def _wanted() -> dict:
     """The requirements of the installed package, without extras."""
     try:
-        from packaging.requirements import Requirement
-    except ImportError:
-        return {}
-    try:
         lines = requires("fedlab-widgets") or []
     except PackageNotFoundError:
         return {}
     found = [Requirement(line) for line in lines if "extra ==" not in line]
-    return {r.name: r.specifier if str(r.specifier) else None for r in found if not r.marker or r.marker.evaluate()}
+    return {r.name: r.specifier for r in found if not r.marker or r.marker.evaluate()}

@@ -6,7 +6,6 @@ import statistics
 import time
 
 from ...core.threads import one_thread
-from ...engine.execution.executors import Executor
 from ...engine.metrics.evaluation import measure, readings
 from ...engine.plan import begin
 from ...engine.round import run_round
@@ -46,12 +45,11 @@ def _corrected(e: Experiment, *correct) -> SGD:
     return e.local.model_copy(update={"correct": correct})
 
 
-def extras(name: str, repeats: int = 5, executor: Executor | None = None,
-           device: str | None = None) -> dict[str, float]:
+def extras(name: str, repeats: int = 5, device: str | None = None) -> dict[str, float]:
     """Median time of a round over that of FedAvg, less one: 0.1 is ten per cent more. Raises BadInput for a name."""
     runs, took = {}, {}
     for what, e in variants(name, 2 * repeats + 2).items():
-        plan, settled = ready(e, executor, device)
+        plan, settled = ready(e, None, device)
         runs[what], took[what] = [plan, settled, begin(plan)], []
     with one_thread():
         for i in range(repeats + 1):
