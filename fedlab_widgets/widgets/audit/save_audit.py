@@ -87,9 +87,8 @@ class Summary(w.VBox):
 
 def pictures(source) -> list[Folded]:
     """The hull of an audit or a run, and the best accuracy within limits; each is made when it is first opened."""
-    from ..disparity.limits_panel import folded  # with pandas, plotly and scipy: a second that no lab need wait
-
-    return [Closed("What the prediction reveals beyond the client", lambda: _hull(source)), folded(source)]
+    return [Closed("What the prediction reveals beyond the client", lambda: _hull(source)),
+            Closed("Best achievable accuracy", lambda: _limits(source))]
 
 
 class Closed(Folded):
@@ -121,6 +120,12 @@ def _hull(source) -> w.Widget:
     about = explained(w.HTML(f"{LOOK}<p class=fl-hint>{ABOUT}</p>"), HULL)
     scrolls = w.Box([drawn], tabbable=True, layout={"overflow": "auto", "max_width": "100%"})
     return w.VBox([about, scrolls], layout={"width": "auto"}).add_class("fl-what-if").add_class("fl-hull")
+
+
+def _limits(source) -> w.Widget:
+    from ..disparity.limits_panel import LimitsPanel  # with pandas, plotly and scipy: a second that no lab need wait
+
+    return LimitsPanel.of(source)
 
 
 def _stem(name: str) -> str:

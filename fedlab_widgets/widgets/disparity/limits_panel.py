@@ -27,7 +27,6 @@ from ..data.file_chooser import Status
 from ..kit.explain import explained
 from ..kit.field_texts import Word
 from ..kit.ipywidgets_7 import show
-from ..kit.pages import Folded
 from ..kit.style import Names
 from .what_if import Strength
 
@@ -276,23 +275,6 @@ def _limit(name: str, top: float, value: float) -> Strength:
     held.box.layout.width = "11.5em"
     held.children = [w.HBox([held.box, w.HTML("bits")]).add_class("fl-bits"), held.slider]
     return held
-
-
-def folded(run) -> Folded:
-    """The panel of a run, closed: it is made when it is opened for the first time, since its map takes seconds."""
-    inside = w.VBox(layout={"width": "100%"})
-    section = Folded("Best achievable accuracy", inside)
-
-    def opened(change) -> None:
-        if change.new is None or inside.children:
-            return
-        try:
-            inside.children = [LimitsPanel.of(run)]
-        except BadInput as error:
-            inside.children = [w.HTML(f"<p role=note>{markup.escape(str(error))}</p>")]
-
-    section.observe(opened, "selected_index")
-    return section
 
 
 def way(run) -> pd.DataFrame:

@@ -10,7 +10,7 @@ from ...core.types import Interrupted, Stop
 from ...disparity.slices import Slices
 from ..kit.explain import explained
 from ..kit.field_texts import Word
-from ..kit.job import Job, Steps
+from ..kit.job import Job
 
 SLICE = Word("A slice is a subgroup that a few attributes define together. Slices with a high error are searched in "
              "one half of the samples and tested in the other.",
@@ -30,11 +30,11 @@ class SliceFinder(w.VBox):
         super().__init__([explained(w.HTML("<b>Where the model does worst</b>"), SLICE), self.job, self.table],
                          layout={"margin": "12px 0"})
 
-    def _work(self, stop: Stop) -> Steps:
+    def _work(self, stop: Stop) -> Slices:
         steps = self._search()
         while not stop():
             try:
-                yield next(steps), "Searching …"
+                self.job.report(next(steps), "Searching …")
             except StopIteration as end:
                 return end.value
         raise Interrupted

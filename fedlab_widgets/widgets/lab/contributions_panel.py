@@ -15,7 +15,7 @@ from ...experiments.experiment import Experiment
 from ..form.search import RUN_IN_PROGRESS
 from ..kit.explain import explained
 from ..kit.field_texts import Word
-from ..kit.job import Job, Steps
+from ..kit.job import Job
 from ..state.settings.settings import Settings
 from .client_table import ClientTable
 
@@ -44,7 +44,7 @@ class ContributionsPanel(Job):
                          self._keep, explained(self.method, COST))
         settings.observe(lambda _: None if self.busy else self._summarise(), "experiment")
 
-    def _compute(self, stop: Stop) -> Steps:
+    def _compute(self, stop: Stop) -> tuple[Experiment, Contributions]:
         from ...studies.contributions import contributions_in_steps
 
         if self.settings.is_locked or self.settings.problem:
@@ -57,7 +57,7 @@ class ContributionsPanel(Job):
             left = (total - done) * (time.monotonic() - began) / (done - first) if done > first else None
             eta = "" if left is None else f", about {left:.0f} s left" if left < 90 else (
                 f", about {left / 60:.0f} min left")
-            yield done / total, f"Trained {done:,} of {total:,} coalitions{eta} …"
+            self.report(done / total, f"Trained {done:,} of {total:,} coalitions{eta} …")
             try:
                 done = next(steps)[0]
             except StopIteration as end:

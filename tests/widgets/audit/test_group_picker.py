@@ -175,7 +175,8 @@ def test_the_pictures_are_made_when_opened(tab):
     drawn = hull.made.children[0].children[-1].children[0]
     assert {"prediction", "client", "hull"} <= {trace.name for trace in drawn.data} and text(hull.status).strip() == ""
     best.selected_index = 0
-    panel = next(w for w in best.inside.children if isinstance(w, LimitsPanel))
+    best.status.thread.join(30)
+    panel = next(w for w in best.made.children if isinstance(w, LimitsPanel))
     panel.wait(30)
     # f and m repay alike at both sites, so that right answers tell nothing of the group: no limit costs anything.
     assert panel.best.accuracy > 0.99

@@ -13,8 +13,9 @@ from fedlab_widgets.disparity.limits import frontier, limits, tables
 from fedlab_widgets.disparity.limits_figure import _ticks, figure, frontier_chart
 from fedlab_widgets.drawing.chart import Contours
 from fedlab_widgets.drawing.svg import level_line
+from fedlab_widgets.widgets.audit.save_audit import pictures
 from fedlab_widgets.widgets.disparity import limits_panel
-from fedlab_widgets.widgets.disparity.limits_panel import ANY, EACH, OWN, LimitsPanel, folded, standing, way
+from fedlab_widgets.widgets.disparity.limits_panel import ANY, EACH, OWN, LimitsPanel, standing, way
 
 pytestmark = pytest.mark.slow
 PEOPLE = np.random.default_rng(0).integers(5, 80, (2, 2, 3))
@@ -239,19 +240,21 @@ def test_what_has_no_limits_is_refused_in_words(tmp_path):
 
 
 def test_the_folded_panel_is_made_when_it_is_opened(run):
-    section = folded(run)
-    assert not section.inside.children and section.selected_index is None
+    _, section = pictures(run)
+    assert not section.made.children and section.selected_index is None
     section.selected_index = 0
-    made = section.inside.children[0]
+    section.status.thread.join()
+    made = section.made.children[0]
     assert isinstance(made, LimitsPanel)
     made.wait()
     section.selected_index = None
     section.selected_index = 0
-    assert section.inside.children == (made,) and made.best.accuracy > 0.5
+    assert section.made.children == (made,) and made.best.accuracy > 0.5
 
 
 def test_the_folded_panel_says_what_has_no_limits(tmp_path):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), rounds=1)
-    section = folded(fl.run(e, out=tmp_path / "digits", progress=False))
+    _, section = pictures(fl.run(e, out=tmp_path / "digits", progress=False))
     section.selected_index = 0
-    assert "role=note" in section.inside.children[0].value
+    section.status.thread.join()
+    assert 'role="alert"' in section.status.value and not section.made.children

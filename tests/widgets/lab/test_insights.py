@@ -71,7 +71,7 @@ def test_a_job_can_be_cancelled():
 
     def work(stop):
         while not stop():
-            yield 0.5, "Working"
+            job.report(0.5, "Working")
             began.set()
         raise Interrupted
 
