@@ -55,8 +55,8 @@ def test_clients_are_apart_and_fragments_keep_their_places(form, count):
     assert len({len(stage.marks(e)) for e in rounds}) == 1
     for e in rounds:
         assert {node.tag for node in parsed(stage.marks(e)).iter()} <= {"svg", "g", "path", "text"}
-        assert stage.targets(e) is stage.targets(None) and stage.summary(e)
-    targets = stage.targets(None)
+        assert stage.summary(e)
+    targets = stage.targets
     assert [target[0] for target in targets] == [*f.ids, *([] if form == "peers" else [-1])]
     assert all(r <= x <= WIDTH - r and r <= y <= HEIGHT - r for _, x, y, r, *_ in targets)
     assert all(math.dist(a[1:3], b[1:3]) >= a[3] + b[3] for a, b in combinations(targets[-300:], 2))
@@ -64,7 +64,7 @@ def test_clients_are_apart_and_fragments_keep_their_places(form, count):
 
 @pytest.mark.parametrize("count", [2, 10, 20, 100, 1000])
 def test_area_is_proportional_to_samples(count):
-    small, large = Stage(federation(count, sizes=[100, 400] * (count // 2))).targets(None)[:2]
+    small, large = Stage(federation(count, sizes=[100, 400] * (count // 2))).targets[:2]
     assert large[3] / small[3] == pytest.approx(2, rel=0.05)
 
 
@@ -101,7 +101,7 @@ def test_the_key_lists_what_is_drawn(symbol, settings, outcome, count):
 def test_roles_and_states():
     f = federation(4, excluded=frozenset([3]), malicious=frozenset([1]))
     stage, e = Stage(f), exchange(f, 4500, 23600, cohort=frozenset([0, 1]), rejected=frozenset([1]))
-    assert [target[4] for target in stage.targets(e)] == ["included", "malicious", "included", "excluded", "server"]
+    assert [target[4] for target in stage.targets] == ["included", "malicious", "included", "excluded", "server"]
     assert stage.states(e) == {"4.5 kB up, 23.6 kB down": [0], "rejected, 4.5 kB up, 23.6 kB down": [1]}
     with speaking("de"):
         assert "4,5 kB" in str(stage.states(e))

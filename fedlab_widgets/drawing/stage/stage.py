@@ -66,10 +66,6 @@ class Stage:
             centre += placed(at + corner * (self._layout.radius[i] + 3), CONNECTIONS[state])
         return [*links.fragments, self._layout.backdrop, *clients, centre, placed(1j * (HEIGHT + 4 - height), drawn)]
 
-    def targets(self, exchange: Exchange | None) -> list[list[Any]]:
-        """[ID, x, y, radius, role, plain text] of each client, and of the server with ID -1. No round moves them."""
-        return self._targets
-
     def states(self, exchange: Exchange | None) -> dict[str, list[int]]:
         """What happened, in plain text -> the participants to whom it happened."""
         return words.states(exchange or _BEFORE)
@@ -79,7 +75,8 @@ class Stage:
         return words.summary(self.federation, exchange)
 
     @cached_property
-    def _targets(self) -> list[list[Any]]:
+    def targets(self) -> list[list[Any]]:
+        """[ID, x, y, radius, role, plain text] of each client, and of the server with ID -1. No round moves them."""
         f, layout = self.federation, self._layout
         roles = dict.fromkeys(f.malicious, "malicious") | dict.fromkeys(f.excluded, "excluded")
         found = [(i, layout.at[i], layout.radius[i], roles.get(i, "included"), about)

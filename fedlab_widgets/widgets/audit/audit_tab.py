@@ -146,7 +146,7 @@ class AuditTab(w.VBox):
                     offer(self.controls[role], frame.columns, self.chooser.table.client or found, none=True)
                 else:   # without a prediction by its name, what looks like an outcome may be the decision
                     truth, decision = role == "outcome", self.controls["prediction"].value
-                    if truth and (decision == NOTHING or found and not _alike(frame[found], frame[decision])):
+                    if truth and (decision == NOTHING or found and not _alike(self.chooser.table, found, decision)):
                         found = None
                     offer(self.controls[role], frame.columns, found, none=truth or found is None,
                           called="none" if truth else "choose a column")
@@ -180,19 +180,12 @@ class AuditTab(w.VBox):
                 box.value = before
 
 
-def _alike(one, other) -> bool:
+def _alike(table, one, other) -> bool:
     """Whether two columns may hold the same answers; yes and no count whichever way they are written."""
     first, second = ({"yes" if word in YES else "no" if word in NO else word for word in
-                      (str(value).strip(" .").lower() for value in _answers(column))} for column in (one, other))
+                      (str(value).strip(" .").lower() for value in guess_columns.outcomes(table, name))}
+                     for name in (one, other))
     return first <= second or second <= first
-
-
-def _answers(column) -> list:
-    try:
-        held = column.dropna().unique().tolist()
-    except TypeError:   # lists and the like
-        return []
-    return held if len(held) <= guess_columns.MOST_LABELS else []
 
 
 def _must_be_labels(column) -> None:

@@ -30,7 +30,6 @@ border-bottom:1px solid var(--jp-border-color2);max-width:16em;overflow:hidden;t
 .fl-data .few{font-weight:700;text-decoration:underline dotted}
 .fl-notice{border-left:3px solid var(--jp-warn-color1);padding:2px 10px;margin:6px 0}
 .fl-your-file .fl-here{margin:0 0 4px;font-weight:600}
-.fl-your-file>.widget-box>.fl-explained{margin:4px 0 0}
 .fl-slot>.fl-your-file{border-left:3px solid var(--jp-border-color1);padding:2px 0 6px 10px;margin:4px 0 8px}
 .fl-form .fl-upload>button{width:auto}
 .fl-form .fl-out{display:grid;grid-template-columns:auto minmax(0,1fr);align-items:start;overflow:visible}

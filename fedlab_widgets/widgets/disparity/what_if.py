@@ -76,10 +76,7 @@ class Strength(w.Box):
         self.box.value = self.scale.number(change.new)
 
     def _follow(self, _=None) -> None:
-        """Where the handle stands for the number already leave it, or it jumps under the pointer."""
-        if self.scale.number(self.slider.position) != self.value:
-            self.slider.position = self.scale.position(self.value)
-        self.slider.said = spelled(self.value)
+        self.slider.follow(self.scale, self.value)
 
 
 class WhatIf(w.VBox):

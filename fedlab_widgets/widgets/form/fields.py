@@ -96,7 +96,7 @@ class Field(Node):
         if self.path not in self.host.waiting:   # what was typed stays until it is right
             self.control.value = self.kind.write(value)
         if self.slider:
-            self._slide(value)
+            self.slider.follow(self.scale, value)
         if self.auto:
             owner, name = owner_at(self.host.experiment, self.path)
             self.auto.value = name in auto_names(owner) and self.path not in self.host.waiting
@@ -128,12 +128,6 @@ class Field(Node):
     def _fold(self, *beneath: w.Widget) -> None:
         """The row on top, the rest under it."""
         self.box = w.VBox((self.row, *beneath), layout=self.host.wide).add_class("fl-slot")
-
-    def _slide(self, value: float) -> None:
-        """Follow the number; but where the handle stands for it already leave it, or it jumps under the pointer."""
-        if self.scale.number(self.slider.position) != value:
-            self.slider.position = self.scale.position(value)
-        self.slider.said = field_texts.spelled(value)
 
     def _arrange(self) -> None:
         old = self.row.children

@@ -73,10 +73,6 @@ class Form(w.VBox):
         if not self.children:
             self.children = (*(section.box for section in self.sections.values()), Names())
 
-    def _repr_mimebundle_(self, **kwargs):
-        self.unfold()
-        return super()._repr_mimebundle_(**kwargs)
-
     def refresh(self) -> None:
         """Read the catalogue again: new parts are in the dropdowns, and parts that were defined again are taken."""
         with self.host.mutex, self.host.silence():

@@ -14,7 +14,7 @@ import traitlets
 
 from . import field_texts
 from .explain import files
-from .field_types import NOTHING, meant, members
+from .field_types import NOTHING, Scale, meant, members
 
 
 class Slider(anywidget.AnyWidget):
@@ -26,6 +26,12 @@ class Slider(anywidget.AnyWidget):
     label = traitlets.Unicode("").tag(sync=True)
     said = traitlets.Unicode("").tag(sync=True)
     disabled = traitlets.Bool(False).tag(sync=True)
+
+    def follow(self, scale: Scale, value: float) -> None:
+        """Follow the number; but where the handle stands for it already leave it, or it jumps under the pointer."""
+        if scale.number(self.position) != value:
+            self.position = scale.position(value)
+        self.said = field_texts.spelled(value)
 
 
 class Kind(NamedTuple):

@@ -98,7 +98,6 @@ class Board(anywidget.AnyWidget):
         self._said = True
         self._has_new_findings = False
         self._saved_at, self._stale = -math.inf, False
-        self.trouble: Exception | None = None          # why the last message could not be sent, if it could not
         self.answered = threading.Event()              # set when a page was heard for the first time
         self.on_msg(self._asked)
 
@@ -175,7 +174,7 @@ class Board(anywidget.AnyWidget):
                 before = self._scene
                 if self._anew or fresh or self.connections:
                     self._scene = self._latest_scene()
-                self._post(*(self._full(self._scene) if self._anew else self._rows(before, fresh)))
+                self.send(*(self._full(self._scene) if self._anew else self._rows(before, fresh)))
                 self._anew, self._said, self._stale = False, True, True
                 self._has_new_findings = False
             if self._stale and (ended or time.monotonic() - self._saved_at >= REFRESH):
@@ -185,7 +184,7 @@ class Board(anywidget.AnyWidget):
             if self.inside or self.round is not None:
                 messages += self._details(DRAWING, rests)
             for message in messages:
-                self._post(*message)
+                self.send(*message)
             return news
 
     def recording(self) -> list[tuple[dict, list[bytes]]]:
@@ -231,7 +230,7 @@ class Board(anywidget.AnyWidget):
         op = content.get("op") if isinstance(content, dict) else None
         if op == "sync":
             with self._lock, speaking(self._language):
-                self._post(*self._full(self._scene))
+                self.send(*self._full(self._scene))
                 self._repeat()
         elif op == "criterion" and content.get("value") in [key for key, *_ in self._run.criteria]:
             self.criterion = content["value"]
@@ -292,16 +291,7 @@ class Board(anywidget.AnyWidget):
         head = json.dumps(message | {"n": len(rows)}).encode()
         head += b" " * (-len(head) % 4)                # floats behind it stay aligned
         self._saved_at, self._stale = time.monotonic(), False
-        try:
-            self.snapshot = struct.pack("<I", len(head)) + head + rows.tobytes() + others
-        except Exception as error:                     # a closed comm must not end a run
-            self.trouble = error
-
-    def _post(self, message: dict, buffers: list[bytes]) -> None:
-        try:
-            self.send(message, buffers)
-        except Exception as error:                     # same: the page is a view, the run goes on without it
-            self.trouble = error
+        self.snapshot = struct.pack("<I", len(head)) + head + rows.tobytes() + others
 
 
 def _thinned(rows: np.ndarray, most: int) -> np.ndarray:

@@ -56,8 +56,9 @@ SHAPLEY = field_texts.Word(
     "initial model. A sampled value has its 95% confidence interval.",
     "If five equal clients raise the accuracy from 10% to 90%, each gets 16 points.",
     "Choose a partition with unequal sizes, and compare the values with the sample counts.")
-HELP = {**WORDS, "leave_one_out": LEAVE_ONE_OUT, "shapley": SHAPLEY,
-        "included": INCLUDED, "malicious": "malicious client", "heterogeneity": "heterogeneity"}
+HELP: dict[str, str | field_texts.Word] = {
+    **WORDS, "leave_one_out": LEAVE_ONE_OUT, "shapley": SHAPLEY, "included": INCLUDED, "malicious": "malicious client",
+    "heterogeneity": "heterogeneity"}
 
 
 class _Shown(NamedTuple):

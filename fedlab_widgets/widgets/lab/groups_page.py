@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import partial
+from contextlib import suppress
+from functools import cache, partial
 from html import escape
 
 import ipywidgets as w
@@ -22,7 +23,7 @@ from ..disparity.what_if import WhatIf
 from ..kit.closing import close_all
 from ..kit.field_texts import brief
 
-_REVEALED: dict[Task, str] = {}   # task -> the sentence on its withheld attribute
+_withheld = cache(withheld)   # it takes a second
 
 
 class GroupsPage(w.VBox):
@@ -69,10 +70,6 @@ class GroupsPage(w.VBox):
             self._panel.criterion.value = self.criterion
 
     def _reveal(self, task: Task, line: w.HTML) -> None:
-        """How well the other columns tell the attribute that the model was not given: a second of work."""
-        if task not in _REVEALED:
-            try:
-                _REVEALED[task] = withheld(task)
-            except BadInput:   # a lazy dataset has no feature matrix to fit
-                return
-        line.value = f"<p>{escape(_REVEALED[task])}</p>"
+        """How well the other columns tell the attribute that the model was not given."""
+        with suppress(BadInput):   # a lazy dataset has no feature matrix to fit
+            line.value = f"<p>{escape(_withheld(task))}</p>"

@@ -187,9 +187,9 @@ class PlottedRun:
                 "time": event.time,
             }
         )
-        self.details.hear(event)
         for direction, kinds in (event.bytes_by_kind or {}).items():
             self.bytes_by_kind.update({(direction, kind): size for kind, size in kinds.items()})
+        self.details.hear(event, self.bytes_by_kind)
 
     def evaluation_row(self, event: Evaluated) -> dict[str, Any]:
         """What the plots show of an evaluation of a self."""

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -29,18 +28,16 @@ class RoundDetails:
         self._events: list[RoundEnded] = []
         self._drawn: list[dict[str, Any]] = []
         self._sent = 0   # of these
-        self._bytes: Counter[tuple[str, str]] = Counter()
         self._kinds: list[list[list]] = []   # the bytes so far by kind, after each of the events
         self._pictures = RoundPictures()
         self._path: ModelPath | None = None
         self._path_rounds, self._path_due = 0, 0.0
 
-    def hear(self, event: RoundEnded) -> None:
-        for direction, kinds in (event.bytes_by_kind or {}).items():
-            self._bytes.update({(direction, kind): size for kind, size in kinds.items()})
+    def hear(self, event: RoundEnded, sent: Mapping[tuple[str, str], int]) -> None:
+        """`sent` has the bytes so far, by direction and kind of message."""
         if is_recorded(event.round):
             self._events.append(event)
-            self._kinds.append([[direction, translate(kind), size] for (direction, kind), size in self._bytes.items()])
+            self._kinds.append([[direction, translate(kind), size] for (direction, kind), size in sent.items()])
 
     def repeat(self) -> None:
         """Make the next messages begin with the first round again, for a page that has just opened."""

@@ -26,7 +26,7 @@ Scene = list[str]
 def scene_of(stage: Stage, exchange: Exchange | None = None) -> Scene:
     """The scene of one round or, without one, of the federation before training."""
     round, states = (exchange.round, stage.states(exchange)) if exchange else (0, {})
-    data = (json.dumps(each, separators=(",", ":"), ensure_ascii=False) for each in (stage.targets(exchange), states))
+    data = (json.dumps(each, separators=(",", ":"), ensure_ascii=False) for each in (stage.targets, states))
     return [str(round), stage.summary(exchange), *data, *stage.marks(exchange)]
 
 

@@ -23,7 +23,6 @@ from ..kit.explain import files
 from ..kit.field_texts import page
 from ..state.lab_state import LabState
 from ..state.run_options import CLUSTER, short_options
-from ..state.settings import client_roles
 from ..state.settings.lesson_controls import entries, lesson_controls, number_control, with_slider
 from ..state.settings.main_controls import AXES, CONTROLS, FILE, ROWS, Control, controls
 from ..state.settings.numbers import is_number
@@ -183,10 +182,6 @@ class SetupPanel(anywidget.AnyWidget):
             before, self._settings.last = self._settings.choices, ""
             self._settings.load(self._initial)
             self._notice.tell(translate("The settings were reset."), undo=before)
-        elif op == "role" and message.get("role") in client_roles.ROLES and self._show is None:
-            from ..state.settings.first_screen import set_role
-
-            set_role(self._settings, message.get("client"), message["role"])
         elif op == "edit" and isinstance(key, str) and not self.focus(key):
             self._reveal(key)
         elif op == "reset" and any(path == key and removable for path, _, removable in self.state["chips"]):

@@ -66,7 +66,6 @@ class Runner:
         self.details = ""            # the traceback, for who asks
         self.user_frames = ""        # its frames in the user's code, which are shown at once
         self.blocks_checks = False   # whether it is paused while it holds the process's random generators
-        self._lock = threading.Lock()
         self._thread: threading.Thread | None = None
         self._stop = self._pause = False
         self._steps = 0              # rounds still granted while paused
@@ -106,9 +105,8 @@ class Runner:
 
     def start(self, experiment: Experiment, out: str | Path | None = None, device: str | None = None,
               paused: bool = False, executor: Executor | None = None, numbered: bool = False,
-              **sizes: Any) -> bool:
-        """Begin a run in its own thread; False when one is at work already. numbered: take `out`-2 and so on if `out`
-        exists. sizes: workers and chunk."""
+              **sizes: Any) -> None:
+        """Begin a run in its own thread. numbered: take `out`-2 and so on if `out` exists. sizes: workers and chunk."""
         experiment = cut(experiment)
 
         def opened() -> Opened | None:
@@ -123,7 +121,7 @@ class Runner:
             folder = RunFolder.create(folder_for(current, out), current, numbered=numbered or out is None)
             self.path = folder.path.resolve()
             return folder, plan, begin(plan), settled
-        return self._launch(experiment, opened, None, paused)
+        self._launch(experiment, opened, None, paused)
 
     def resume(self, paused: bool = False, **where: Any) -> bool:
         """Go on with the run in its folder, on this machine unless an executor says otherwise; False when there
@@ -138,8 +136,8 @@ class Runner:
         if any(listed.state == "going on" for listed in find(run.path)):
             raise BadInput("This run was active a moment ago, perhaps in another notebook. Stop it there, or try again "
                            "in a minute.")
-        return self._launch(self.experiment, lambda: (folder, *reopened(folder, run.events, here=True, **where)), run,
-                            paused)
+        self._launch(self.experiment, lambda: (folder, *reopened(folder, run.events, here=True, **where)), run, paused)
+        return True
 
     def branch(self, parent: Runner, round: int, experiment: Experiment, out: str | Path | None = None,
                paused: bool = False, **where: Any) -> None:
@@ -174,15 +172,11 @@ class Runner:
         self.events, self.run = events, run
 
     def _launch(self, experiment: Experiment, opened: Callable[[], Opened | None], before: Run | None,
-                paused: bool = False) -> bool:
-        with self._lock:
-            if self.phase in AT_WORK:
-                return False
-            self.run, self.error, self.problem, self.details, self.user_frames = before, None, "", "", ""
-            self._stop, self._pause, self._steps, self._boundary = False, paused, int(paused), False
-            self.experiment, self.phase, self._deadline = experiment, Phase.PREPARING, math.inf
-            self._thread = aside(self._work, opened, name="fedlab run")
-            return True
+                paused: bool) -> None:
+        self.run, self.error, self.problem, self.details, self.user_frames = before, None, "", "", ""
+        self._stop, self._pause, self._steps, self._boundary = False, paused, int(paused), False
+        self.experiment, self.phase, self._deadline = experiment, Phase.PREPARING, math.inf
+        self._thread = aside(self._work, opened, name="fedlab run")
 
     @property
     def may_stop(self) -> bool:

@@ -248,7 +248,7 @@ class SweepPanel(w.VBox):
     def _draw(self) -> None:
         runner, phase = self.runner, self.runner.phase
         running = now[0][0] if (now := runner.now) and not runner.tuning else None
-        self.bar.value = self._progress(phase)
+        self.bar.value = self._progress()
         rows = list(runner.rows.values())
         ranked = phase not in AT_WORK   # a verdict after every seed would find differences by chance
         if (grid := self.grid, len(rows), running, ranked, self.metric.value, self.kind.value) != self._shown:
@@ -307,7 +307,7 @@ class SweepPanel(w.VBox):
         return "".join(svg(replace(chart, note=chart.note.removeprefix(table.caption)),
                            f"{table.metric.title}; the table has the numbers", width, scroll=True) for chart in charts)
 
-    def _progress(self, phase: Phase) -> str:
+    def _progress(self) -> str:
         runner, stage = self.runner, self.runner.stage
         whole = len(stage.runs)
         text = translate("{done:,} of {n:,} runs", done=len(runner.ended), n=whole)

@@ -235,17 +235,6 @@ def test_threads_lose_nothing():
     assert seen == set(range(800)) and len(board.table()) == 800
 
 
-def test_a_lost_page_does_not_end_a_run():
-    board, _, _ = begun()
-
-    def gone(*_):
-        raise RuntimeError("comm is closed")
-    board.send = gone
-    board.add(row(1))
-    assert board.flush() and isinstance(board.trouble, RuntimeError)
-    assert Board().flush() in (True, False)
-
-
 def test_the_page_half_is_small_alone_and_licensed():
     code, look = Board._esm, Board._css
     print(f"bytes of JavaScript {len(code.encode())}, of CSS {len(look.encode())}")

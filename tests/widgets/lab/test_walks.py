@@ -23,7 +23,8 @@ def step(s, draw):
     key = draw.choice([*(key for key, control in controls.items() if control["path"] and key != "device"), "client"])
     if key == "client":
         value = draw.choice([*s.roles] or [0])
-        s.send(op="role", client=value, role="excluded" if value % 3 == 2 else "malicious")
+        role = "excluded" if value % 3 == 2 else "malicious"
+        s.lab.board._handle_custom_msg({"op": "role", "client": value, "role": role}, [])
         return key, value
     if key == "parameter":
         value = draw.choice(controls[key]["stops"])

@@ -33,8 +33,7 @@ def rounds(runner):
 @pytest.mark.slow
 def test_a_run_ends_done_with_its_record(runner, tmp_path):
     assert runner.phase is Phase.IDLE and not runner.may_stop
-    assert runner.start(QUICK, tmp_path / "a")
-    assert not runner.start(QUICK, tmp_path / "b"), "one at a time"
+    runner.start(QUICK, tmp_path / "a")
     runner.join(30)
     assert runner.phase is Phase.DONE and runner.run.status == "finished" and len(runner.run.history) == 12
     said = [e.to_json() for e in runner.events]
