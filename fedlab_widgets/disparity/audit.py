@@ -14,19 +14,19 @@ import numpy as np
 from ..core.advice import advice
 from ..core.errors import BadInput
 from ..core.identifiers import clean, combinations
-from ..core.watched import finished, watched
+from ..core.watched import finished
 from ..readers.user_arrays import without_tensors
 from .audit_rows import check_frame, codes_of, counted, ids_of, known_rows
 from .criteria import RATES, criterion_key
 from .names import capital, people
 from .pid import MOST_GROUPS, Disparity
 from .predictions import Predictions
+from .reading import Reading, html, percent, read, signed, worst_first
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import, and who audits has it already
 
     from ..drawing.figure import Figure
-    from .reading import Reading
     from .slices import Columns, Slices
 
 MOST_LINES = 40   # clients in the text
@@ -86,21 +86,14 @@ class Audit(Predictions):
     @cached_property
     def reading(self) -> Reading:
         """The fairness report: selection rates, gaps, components and text. With many clients it takes seconds."""
-        from .reading import read
-
-        for _ in watched(self.chance_in_steps(), "Computing null ranges", 1, done=float):
-            pass   # `read` finds it drawn
+        finished(self.chance_in_steps(), "Computing null ranges")   # `read` finds them drawn
         return self._with_error_rates(read(self))
 
     def _with_error_rates(self, reading: Reading) -> Reading:
-        from .reading import read
-
         return reading if self.labelled is self else replace(reading, errors=read(self.labelled, draws=0).errors)
 
     def text(self) -> str:
         """The report as plain text, with one line per client, largest gap first."""
-        from .reading import percent, signed, worst_first
-
         r = self.reading
         shown = worst_first(r.clients, MOST_LINES)
         left = len(r.clients) - len(shown)
@@ -187,8 +180,6 @@ class Audit(Predictions):
                 f"groups {', '.join(self.groups)}>")
 
     def _repr_html_(self) -> str:
-        from .reading import html
-
         return html(self.reading)
 
 

@@ -30,7 +30,6 @@ from ..drawing.short_names import shortened
 from ..readers.report import as_sentence
 from ..readers.tables.person_columns import are_personal, is_about_persons
 from .reading import MEANS, Reading, bits, in_data, larger, percent, read, signed
-from .roc_hull import one_against_rest
 from .roc_hull_figure import headline, sentence
 
 LEAST = 10        # persons behind a printed number
@@ -284,7 +283,7 @@ def hull_svg(audit, grain: int) -> str:
     """The picture of `figure_hull` for print, its corners moved to the nearest `grain` people of each group; for more
     than two groups one for each against the rest."""
     table, groups = audit.table, audit.groups
-    found = one_against_rest(table)
+    found = audit.hulls
     some = np.flatnonzero(table.sum((1, 2)) > 0)
     drawn = []
     for z, told in found.items():

@@ -24,8 +24,6 @@ from .predictions import Predictions
 if TYPE_CHECKING:
     import pandas as pd  # slow to import, and tables do without
 
-__all__ = ["Canonical", "Exact", "canonical", "h"]
-
 PEOPLE = 4000   # in counts and frames: every joint below is then a table of even whole numbers
 
 

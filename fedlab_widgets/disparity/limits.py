@@ -36,8 +36,6 @@ from .pid import FEW_GROUPS, Disparity, decompose
 if TYPE_CHECKING:
     from ..drawing.figure import Figure
 
-__all__ = ["Best", "Frontier", "frontier", "limits"]
-
 STEP = 0.01      # bits that a price is for
 NOTHING = 5e-3   # points of accuracy that are said to be nothing
 

@@ -183,7 +183,7 @@ def band(counts, draws=200, seed=0, level=0.95, shuffle="client"):
     Returns a `Band`, {atom: (lo, hi)} with `draws` and `level`. Raises ValueError on a bad table or argument.
     Source: none; the permutation test is standard, the choice of what is shuffled ours.
     """
-    return _limits(last(solved(_permuted(counts, draws, seed, level, shuffle))), level)
+    return limits(last(solved(_permuted(counts, draws, seed, level, shuffle))), level)
 
 
 def _permuted(counts, draws, seed, level, shuffle, persons=None):
@@ -260,7 +260,7 @@ def _bands(counts, draws, seed, level, persons):
         strata = _permuted(counts, draws, seed, level, shuffle, persons)
         if shuffle == "everybody":
             strata = [tables.sum(3, keepdims=True) for tables in strata]
-        bands[shuffle] = _limits((yield from solved(strata, done, len(SHUFFLES))), level)
+        bands[shuffle] = limits((yield from solved(strata, done, len(SHUFFLES))), level)
     return bands
 
 
@@ -282,12 +282,8 @@ def dealt(counts, shuffle, draws, rng):
     return shuffled(crowd, draws, rng).reshape(draws, Z, Y, S)
 
 
-def limits(tables, level):
-    """The `Band` that tables [draws, Z, Y, S] of probabilities make."""
-    return _limits(atoms_any(tables)[0], level)
-
-
-def _limits(atoms, level):
+def limits(atoms, level):
+    """The `Band` of the values {atom: [draws]} of shuffled tables."""
     edges, draws = [(1 - level) / 2, (1 + level) / 2], len(atoms["unique"])
     method = "weibull" if draws * (1 - level) < 9 else "linear"   # the default is too narrow if few draws lie outside
     return Band({name: tuple(map(float, np.quantile(bits, edges, method=method))) for name, bits in atoms.items()},

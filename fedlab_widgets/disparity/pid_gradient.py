@@ -24,11 +24,9 @@ Source: ours. The formulas are those of Hamman and Dutta (2024) by the chain rul
 paper.
 """
 
-import math
-
 import numpy as np
 
-from .pid_solver import curves
+from .pid_solver import _ratio, curves
 
 FLOOR = 1e-30  # the least probability that a logarithm is taken of
 TIE = 1e-14    # leads of Yhat below it are rounding
@@ -45,15 +43,8 @@ def gradients(p):
     >>> gradients(noisy)["unique"][0, :, :, 0].round(3)
     array([[ 0.678, -1.322],
            [-1.322,  0.678]])
-
-    Raises ValueError for another shape, for cells below 0 or not finite, and for tables that do not sum to 1.
     """
     p = np.asarray(p, dtype=float)
-    if p.ndim != 4 or p.shape[1] != 2:
-        raise ValueError(f"p has the shape {list(p.shape)}; it must be [B, 2 groups, predictions, clients]; "
-                         "set one group against all others if there are more")
-    if not (np.isfinite(p).all() and (p >= 0).all() and np.allclose(p.sum((1, 2, 3)), 1, atol=1e-6)):
-        raise ValueError("p must hold finite probabilities of at least 0 that sum to 1 in each table; divide by sums")
     zy, zs = p.sum(3), p.sum(2)
     whole = np.broadcast_to(_told(zy, zy.sum(2)[:, :, None])[..., None], p.shape).copy()
     inside = _told(p, zs[:, :, None])
@@ -87,13 +78,9 @@ def steer(tables, unique=0.0, redundant=0.0, masked=0.0):
     array([[ 0.292, -0.292],
            [-0.292,  0.292]], dtype=float32)
 
-    Raises ValueError for tables of another shape, below 0, not finite or empty, and for knobs below 0.
-    Source: ours.
+    Raises ValueError for tables of another shape, below 0, not finite or empty. Source: ours.
     """
     knobs = {"unique": unique, "redundant": redundant, "masked": masked}
-    for name, knob in knobs.items():
-        if not (math.isfinite(knob) and knob >= 0):
-            raise ValueError(f"{name} is {knob!r}; it must be finite and at least 0; 0 disables it")
     tables = np.asarray(tables, dtype=float)
     if tables.ndim != 3 or tables.shape[1] != 2:
         raise ValueError(f"tables has the shape {list(tables.shape)}; it must be [clients, 2 groups, predictions]; "
@@ -108,8 +95,7 @@ def steer(tables, unique=0.0, redundant=0.0, masked=0.0):
 
 def _told(p, prior):
     """log2 P(z | rest) / P(z) for p [B, 2, ...] and the table `prior` of P(z), [B, 2, ...]; 0 where rest is empty."""
-    share, prior = (np.divide(q, q.sum(1, keepdims=True), out=np.zeros_like(q), where=q.sum(1, keepdims=True) > 0)
-                    for q in (p, prior))
+    share, prior = (_ratio(q, q.sum(1, keepdims=True)) for q in (p, prior))
     bits = np.log2(np.maximum(share, FLOOR)) - np.log2(np.maximum(prior, FLOOR))
     return np.where(p.sum(1, keepdims=True) > 0, bits, 0)
 

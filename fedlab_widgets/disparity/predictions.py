@@ -178,10 +178,7 @@ class Predictions:
     @cached_property
     def released(self) -> Released | None:
         """The noisy tables that a private decomposition is computed from. Raises BadInput if noise emptied them."""
-        try:
-            return None if self.private is None else self.private.release(self.joint)
-        except ValueError as error:
-            raise BadInput(str(error)) from None
+        return None if self.private is None else self.private.release(self.joint)
 
     @cached_property
     def decomposition(self) -> Disparity:

@@ -15,14 +15,13 @@ Source: Dwork et al. (2006). Composition: Google's `dp-accounting`. The band tha
 
 from __future__ import annotations
 
-import math
 from dataclasses import dataclass
 from functools import cache
-from numbers import Integral, Real
 
 import numpy as np
 import torch
 
+from ..core.errors import BadInput
 from ..core.random import seeds
 from .pid import dealt, drawn, furthest, limits
 from .pid_solver import atoms_any
@@ -37,7 +36,6 @@ class TableLedger:
     """What releases of the tables have cost: each is `epsilon`-private, and `delta` is the chance that the sum fails.
 
     delta = 0 adds epsilons up. Above 0 the same releases have a smaller epsilon, by their privacy loss distribution.
-    Raises ValueError for epsilon outside 0.001 to 100 or delta outside 0 to 1.
 
     >>> TableLedger(1.0).epsilon(10), round(TableLedger(0.1, delta=1e-5).epsilon(100), 2)
     (10.0, 4.22)
@@ -46,20 +44,8 @@ class TableLedger:
     epsilon_each: float
     delta: float = 0.0
 
-    def __post_init__(self):
-        _epsilon(self.epsilon_each)
-        if not (isinstance(self.delta, Real) and 0 <= self.delta < 1):
-            raise ValueError(f"delta is {self.delta!r}; it must be at least 0 and below 1; 0 uses basic composition")
-
-    @property
-    def relation(self) -> str:
-        return "add or remove one person"
-
     def epsilon(self, releases: int) -> float:
         """Epsilon after so many releases, an upper bound; 0.0 before the first."""
-        if not (isinstance(releases, Integral) and releases >= 0):
-            raise ValueError(f"releases is {releases!r}; it must be an integer of at least 0, the number of tables "
-                             "sent")
         added = float(releases * self.epsilon_each)
         if not self.delta or releases < 2 or releases > LONG:
             return added
@@ -78,30 +64,21 @@ class TableLedger:
         way = ("by basic composition" if not self.delta or total == releases * each
                else "by the privacy loss distribution")
         return (f"Tables of counts were released {times}, each with Laplace noise of scale {1 / each:.3g} on every "
-                f"cell: epsilon = {each:.3g} per release, {spent} ({way}; neighbours: {self.relation} at one client). "
-                "This does not cover the model.")
+                f"cell: epsilon = {each:.3g} per release, {spent} ({way}; neighbours: add or remove one person at "
+                "one client). This does not cover the model.")
 
 
 @dataclass(frozen=True, eq=False)
 class Released:
-    """Tables [Z, Yhat, S], or [client, group, label, prediction], as the server keeps them: floats of at least 0.
-
-    `epsilon` of this release; `totals` [S] people at each client if declared, else None: noisy sums stand in.
-    """
+    """Tables [Z, Yhat, S] as the server keeps them, floats of at least 0, and the `epsilon` of this release."""
 
     tables: np.ndarray
     epsilon: float
-    totals: np.ndarray | None = None
-
-    @property
-    def counts(self) -> np.ndarray:
-        """[Z, Yhat, S], labels summed out."""
-        return np.moveaxis(self.tables.sum(2), 0, 2) if self.tables.ndim == 4 else self.tables
 
     @property
     def probabilities(self) -> np.ndarray:
-        """`counts` over their sum, as `pid.decompose` takes them."""
-        return self.counts / self.counts.sum()
+        """The tables over their sum, as `pid.decompose` takes them."""
+        return self.tables / self.tables.sum()
 
     @property
     def parts(self) -> dict[str, float]:
@@ -136,38 +113,28 @@ class Private:
         return TableLedger(self.epsilon, self.delta).statement(self.releases)
 
 
-def release(counts, epsilon, seed=0, round=0, totals=None):
-    """Count tables with Laplace noise of scale 1 / epsilon on every cell, clipped at 0 and scaled to their totals.
+def release(counts, epsilon, seed=0, round=0):
+    """Count tables [Z, Yhat, S] with Laplace noise of scale 1 / epsilon on every cell, clipped at 0.
 
-    counts: whole numbers, [client, group, label, prediction] as `Evaluated` holds them, or [Z, Yhat, S]. Sum labels out
-    first where the parts are all that is asked for: fewer cells, less noise. totals: [S], how many people each client
-    is publicly known to have, which is then not protected; by default what the noisy cells of a client add up to (a
-    client whose sum is not above 0 drops out). seed and round: the same pair gives the same noise, client by client; a
-    new round must have its own, or the difference of two tables would show.
+    Each client's table is scaled to what its noisy cells add up to; a client whose sum is not above 0 drops out. The
+    same seed and round give the same noise, client by client. A new round must have its own, or the difference of two
+    tables would show.
 
     >>> noisy = release([[[40, 10], [10, 40]], [[10, 40], [40, 10]]], epsilon=1.0)
     >>> noisy.tables.shape, round(noisy.parts["masked"], 1)
     ((2, 2, 2), 0.3)
 
-    Returns a `Released`. Raises ValueError for other tables, epsilon outside 0.001 to 100, bad totals, or when noise
-    leaves nobody.
+    Returns a `Released`. Raises BadInput when noise leaves nobody.
     """
-    counts, epsilon = np.asarray(counts), _epsilon(epsilon)
-    if counts.dtype.kind not in "iu" or counts.ndim not in (3, 4) or not counts.size:
-        raise ValueError(f"counts is {counts.dtype} {list(counts.shape)}; it must contain integers, [groups, "
-                         "predictions, clients] or [client, group, label, prediction]")
-    if counts.min() < 0:
-        raise ValueError(f"counts contains {counts.min()}; counts must be at least 0; correct that cell")
-    rows = counts if counts.ndim == 4 else np.moveaxis(counts, 2, 0)
+    rows = np.moveaxis(np.asarray(counts), 2, 0)
     clients, shape = len(rows), rows.shape
-    rows, totals = rows.reshape(clients, -1), _totals(totals, clients)
+    rows = rows.reshape(clients, -1)
     keys = seeds.keys(seed, "private tables", round, torch.arange(clients))
     noise = _laplace(seeds.uniforms(keys, rows.shape[1], torch.float64).numpy()) / epsilon
-    kept = _finish(rows + noise, totals).reshape(shape)
+    kept = _finish(rows + noise).reshape(shape)
     if not kept.sum() > 0:
-        raise ValueError(f"epsilon is {epsilon}; its noise left every table empty; use a larger epsilon or more "
-                         "samples")
-    return Released(kept if counts.ndim == 4 else np.moveaxis(kept, 0, 2), epsilon, totals)
+        raise BadInput(f"epsilon is {epsilon}; its noise left every table empty; use a larger epsilon or more samples")
+    return Released(np.moveaxis(kept, 0, 2), epsilon)
 
 
 def band(released, draws=200, seed=0, level=0.95, shuffle="client"):
@@ -180,18 +147,17 @@ def band(released, draws=200, seed=0, level=0.95, shuffle="client"):
 
     Raises ValueError as `pid.band` does.
     """
-    draws = drawn(draws, level, shuffle, released.counts.shape)
-    people = np.moveaxis(_stand_in(released), 0, -1)           # [Z, (label,) prediction, S]
-    people = people.reshape(len(people), -1, people.shape[-1])  # a noisy cell is clipped with its label; so is a draw's
+    draws = drawn(draws, level, shuffle, released.tables.shape)
+    people = np.moveaxis(_stand_in(released), 0, -1)
     if people.sum() >= 10**9:
         raise ValueError(f"the tables sum to {people.sum()}; a null range requires fewer than 10**9 samples; use a "
                          "subsample")
-    (Z, cells, S), Y, rng = people.shape, released.counts.shape[1], np.random.default_rng(seed)
-    rows = np.moveaxis(dealt(people, shuffle, draws, rng).reshape(draws, Z * cells, S), 2, 1)
-    noisy = _finish(rows + _laplace(rng.random(rows.shape)) / released.epsilon, released.totals)
-    tables = np.moveaxis(noisy.reshape(draws, S, Z, -1, Y).sum(3), 1, 3)
+    (Z, Y, S), rng = people.shape, np.random.default_rng(seed)
+    rows = np.moveaxis(dealt(people, shuffle, draws, rng).reshape(draws, Z * Y, S), 2, 1)
+    noisy = _finish(rows + _laplace(rng.random(rows.shape)) / released.epsilon)
+    tables = np.moveaxis(noisy.reshape(draws, S, Z, Y), 1, 3)
     tables = tables[tables.sum((1, 2, 3)) > 0]
-    return limits(tables / tables.sum((1, 2, 3), keepdims=True), level)
+    return limits(atoms_any(tables / tables.sum((1, 2, 3), keepdims=True))[0], level)
 
 
 def chance(released, draws=200, seed=0, level=0.95):
@@ -217,45 +183,28 @@ def _laplace(u):
     return -np.sign(side) * np.log1p(-np.minimum(2 * abs(side), 1 - 2.0**-53))
 
 
-def _finish(noisy, totals):
-    """Noisy tables [..., S, cells]: cells at least 0, each client's scaled to its total, or to its noisy sum."""
-    totals = np.maximum(noisy.sum(-1), 0) if totals is None else totals
+def _finish(noisy):
+    """Noisy tables [..., S, cells]: cells at least 0, each client's scaled to its noisy sum."""
+    totals = np.maximum(noisy.sum(-1), 0)
     kept = np.maximum(noisy, 0)
     left = kept.sum(-1)
     return kept * np.divide(totals, left, out=np.zeros_like(left), where=left > 0)[..., None]
 
 
 def _stand_in(released):
-    """People [S, Z, (label,) prediction], whole numbers, that could be behind the released tables.
+    """People [S, Z, Yhat], whole numbers, that could be behind the released tables.
 
     A client that noise made large would be taken for one with many people, and its noise for small: false alarms, one
-    in five where noise outweighs counts. So sums that are not declared are drawn to their mean by the share of their
-    variance that noise explains (James and Stein), each client keeping its own mix; who dropped out gets everybody's.
+    in five where noise outweighs counts. So sums are drawn to their mean by the share of their variance that noise
+    explains (James and Stein), each client keeping its own mix; who dropped out gets everybody's.
     """
-    rows = np.moveaxis(released.tables, 2, 0) if released.tables.ndim == 3 else released.tables
+    rows = np.moveaxis(released.tables, 2, 0)
     shape, rows = rows.shape, rows.reshape(len(rows), -1)
-    if released.totals is None:
-        n, noise = rows.sum(1), rows.shape[1] * 2 / released.epsilon**2
-        own = max(0.0, 1 - noise / n.var()) if n.var() > 0 else 1.0
-        mix = np.where(n[:, None] > 0, rows / np.where(n > 0, n, 1)[:, None], rows.sum(0) / rows.sum())
-        rows = mix * (n.mean() + own * (n - n.mean()))[:, None]
+    n, noise = rows.sum(1), rows.shape[1] * 2 / released.epsilon**2
+    own = max(0.0, 1 - noise / n.var()) if n.var() > 0 else 1.0
+    mix = np.where(n[:, None] > 0, rows / np.where(n > 0, n, 1)[:, None], rows.sum(0) / rows.sum())
+    rows = mix * (n.mean() + own * (n - n.mean()))[:, None]
     return np.rint(rows).astype(np.int64).reshape(shape)
-
-
-def _totals(totals, clients):
-    if totals is None:
-        return None
-    totals = np.asarray(totals, dtype=float)
-    if totals.shape != (clients,) or not (np.isfinite(totals).all() and (totals >= 0).all() and totals.sum() > 0):
-        raise ValueError(f"totals is {totals.tolist()!s:.60}; it must hold one number of at least 0 for each of the "
-                         f"{clients} clients, not all of them 0")
-    return totals
-
-
-def _epsilon(epsilon):
-    if not (isinstance(epsilon, Real) and LEAST <= epsilon <= MOST and math.isfinite(epsilon)):
-        raise ValueError(f"epsilon is {epsilon!r}; it must lie between {LEAST:g} and {MOST:g}; 1 is a common start")
-    return float(epsilon)
 
 
 @cache

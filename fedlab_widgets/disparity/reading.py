@@ -496,11 +496,8 @@ def _revealed(data, rows: int, seed: int) -> tuple[float, float, int]:
     return float(model.score(test, truth)), guess, len(truth)
 
 
-def html(reading: Reading, scale: float | None = None) -> str:
-    """The reading as accessible HTML for light and dark: headline, tables, parts, sentences.
-
-    scale: bits that fill the stack of parts (default: what the reading needs); a fixed one lets two be compared.
-    """
+def html(reading: Reading) -> str:
+    """The reading as accessible HTML for light and dark: headline, tables, parts, sentences."""
     from .reading_html import page  # it imports this module
 
-    return page(reading, scale)
+    return page(reading)

@@ -44,9 +44,9 @@ var(--line);background:none;color:inherit;vertical-align:middle;white-space:nowr
 @media (min-width:1800px){.fl-fair{font-size:16px}}</style>"""
 
 
-def page(reading: Reading, scale: float | None = None) -> str:
+def page(reading: Reading) -> str:
     """What `fairness.html` returns."""
-    return STYLE + framed(lead(reading), headline(reading), by_client(reading), overall(reading), parts(reading, scale),
+    return STYLE + framed(lead(reading), headline(reading), by_client(reading), overall(reading), parts(reading),
                           _spent(reading), said(reading, reading.details))
 
 
@@ -80,7 +80,7 @@ def _spent(r: Reading) -> str:
 
 def details(reading: Reading) -> str:
     """The report behind a drawing of the rates: its numbers and sentences. Needs the style of `standing`."""
-    return framed(overall(reading), by_client(reading), parts(reading, None),
+    return framed(overall(reading), by_client(reading), parts(reading),
                   said(reading, (reading.verdict, *reading.details)))
 
 
@@ -174,10 +174,10 @@ def _gap_cells(gap: Gap | None, wide: float) -> tuple[Cell, str]:
         f"<circle cx={at[1]:.1f} cy=8 r=3.5 fill='{fill}' stroke='var(--ink)'/></svg>")
 
 
-def parts(r: Reading, scale: float | None) -> str:
+def parts(r: Reading) -> str:
     """The stack redundant, unique, masked with its two brackets, and beside it each part against its band."""
     uid, total = f"fl{next(IDS)}", sum(a.bits for a in r.atoms)
-    full = max(scale or 0, total, *(a.high for a in r.atoms if a.known), 1e-3)
+    full = max(total, *(a.high for a in r.atoms if a.known), 1e-3)
     defs = "".join(f"<pattern id={uid}{name} width=7 height=7 patternUnits=userSpaceOnUse>"
                    f"<rect width=7 height=7 fill='{ground}'/><path d='{d}' stroke='{ink}' fill='none'/>"
                    "</pattern>" for name, ground, ink, d in (

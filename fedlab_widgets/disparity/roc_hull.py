@@ -16,9 +16,8 @@ from fractions import Fraction
 
 import numpy as np
 
+from ..core.errors import BadInput
 from .pid import Disparity, _checked, decompose
-
-__all__ = ["Hull", "Vertex", "hull", "one_against_rest"]
 
 DIGITS = 14   # to which sums of probabilities are trusted; whole numbers are compared exactly
 
@@ -45,7 +44,6 @@ class Hull:
         predictions: The same for the predicted labels.
         hull: The corners of the hull. A vertex on both curves is attributed to the client.
         unique: The unique disparity in bits, I(Z; hull) - I(Z; S).
-        area: The area between the hull and the clients' curve, from 0 to 1/2.
         told: The full decomposition of the same table.
     """
 
@@ -53,7 +51,6 @@ class Hull:
     predictions: tuple[Vertex, ...]
     hull: tuple[Vertex, ...]
     unique: float
-    area: float
     told: Disparity
 
     @property
@@ -63,33 +60,25 @@ class Hull:
 
 
 def hull(counts) -> Hull:
-    """The `Hull` of a table counts [2, Yhat, S], as in `decompose`: whole numbers, or probabilities.
+    """The `Hull` of a table counts [2, Yhat, S], of whole numbers or probabilities, with somebody in each group.
 
     Clients half and half, and the prediction is right for everybody of group 1 at client 1 only (yhat = z and s): its
     curve rises straight to (0, 1/2), the clients' is the diagonal.
 
     >>> told = hull([[[25, 25], [0, 0]], [[25, 0], [0, 25]]])
-    >>> [(v.x, v.y) for v in told.added], round(told.unique, 6), told.area
-    ([(0.0, 0.5)], 0.311278, 0.25)
+    >>> [(v.x, v.y) for v in told.added], round(told.unique, 6)
+    ([(0.0, 0.5)], 0.311278)
 
-    Raises ValueError for a bad table, one of other than two groups, and a group that nobody is in.
     Source: ours, see `pid_solver.atoms_binary`.
     """
     counts = _checked(counts)
-    if len(counts) != 2:
-        raise ValueError(f"counts has {len(counts)} groups; a ROC curve compares two; use one_against_rest")
-    empty = np.flatnonzero(counts.sum((1, 2)) == 0)
-    if len(empty):
-        raise ValueError(f"counts has no samples in group {empty[0]}, so there is nothing to compare; use two "
-                         "non-empty groups")
     slack = 10.0**-DIGITS if counts.dtype.kind == "f" else 0
     clients, predictions = _curve(counts.sum(1), "client"), _curve(counts.sum(2), "prediction")
     joint = _upper(clients, predictions, slack)
     x, y = clients[-1].x, clients[-1].y
     told = max(_bits(joint) - _bits(clients), 0.0) if any(v.source == "prediction" for v in joint) else 0.0
-    area = max((_under(joint) - _under(clients)) / (x * y), 0.0)
     return Hull(*(tuple(Vertex(v.x / x, v.y / y, v.source, v.index) for v in c) for c in (clients, predictions, joint)),
-                told, area, decompose(counts))
+                told, decompose(counts))
 
 
 def one_against_rest(counts) -> dict[int, Hull]:
@@ -108,12 +97,12 @@ def one_against_rest(counts) -> dict[int, Hull]:
     >>> [h.unique for h in one_against_rest(copy).values()], decompose(copy).unique
     ([0.0, 0.0, 0.0, 0.0], 1.0)
 
-    Raises ValueError for a bad table, and one with fewer than two groups that somebody is in.
+    Raises ValueError for a bad table, and BadInput for one with fewer than two groups that somebody is in.
     """
     counts = _checked(counts)
     some = np.flatnonzero(counts.sum((1, 2)) > 0)
     if len(some) < 2:
-        raise ValueError(f"counts has samples in {len(some)} group, so there is nothing to compare; use at least two")
+        raise BadInput(f"counts has samples in {len(some)} group, so there is nothing to compare; use at least two")
     shown = some[1:] if len(some) == 2 else some
     return {int(z): hull(np.stack([np.delete(counts, z, 0).sum(0), counts[z]])) for z in shown}
 
@@ -154,7 +143,3 @@ def _bits(curve) -> float:
     p = edges / edges.sum()
     fair = p.sum(0) * p.sum(1, keepdims=True)
     return float((p * np.log2(np.divide(p, fair, out=np.ones_like(p), where=p > 0))).sum())
-
-
-def _under(curve) -> float:
-    return sum((b.x - a.x) * (a.y + b.y) / 2 for a, b in zip(curve, curve[1:], strict=False))

@@ -10,7 +10,6 @@ import numpy as np
 import pandas as pd
 import plotly.graph_objects as go
 
-from ..core.errors import BadInput
 from ..drawing.chart import Axis, Chart, Line, Mark
 from ..drawing.chart import Band as Area
 from ..drawing.panels import plotly_squares
@@ -40,10 +39,7 @@ def hull_figure(given: Predictions) -> go.Figure:
     Raises BadInput with fewer than two groups that somebody is in.
     """
     table, groups = given.joint, shortened(given.groups, 60)
-    try:
-        found = given.hulls
-    except ValueError as error:
-        raise BadInput(str(error)) from None
+    found = given.hulls
     reach = given.band["unique"][1] if given.band and not given.private and len(found) == 1 else None
     some, charts = np.flatnonzero(table.sum((1, 2)) > 0), {}
     for z, told in found.items():

@@ -260,19 +260,10 @@ def test_knobs_add_up_and_nobody_is_steered_who_is_not_there():
     (np.zeros((3, 2, 2)), {}, "not all of them 0"),
     (np.full((3, 2, 2), np.nan), {}, "finite"),
     (-np.ones((3, 2, 2)), {}, "at least 0"),
-    (np.ones((3, 2, 2)), {"masked": -1.0}, r"masked is -1\.0"),
-    (np.ones((3, 2, 2)), {"unique": math.nan}, "unique is nan"),
 ])
 def test_bad_input_is_refused_in_words(tables, knobs, words):
     with pytest.raises(ValueError, match=words):
         steer(tables, **knobs)
-
-
-def test_bad_distributions_are_refused_in_words():
-    with pytest.raises(ValueError, match=r"\[1, 3, 2, 2\]"):
-        gradients(np.full((1, 3, 2, 2), 1 / 12))
-    with pytest.raises(ValueError, match="sum to 1"):
-        gradients(np.ones((1, 2, 2, 2)))
 
 
 def test_the_examples_in_the_docstrings():

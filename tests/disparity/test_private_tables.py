@@ -63,29 +63,18 @@ def test_the_noise_of_a_client_depends_on_seed_round_and_client_alone():
 
 
 def test_clipped_and_scaled_by_hand():
-    # Noisy cells 6, -2, 3, 1 sum to 8; clipped to 6, 0, 3, 1 they sum to 10: times 0.8, or times 2 for a declared 20.
+    # Noisy cells 6, -2, 3, 1 sum to 8; clipped to 6, 0, 3, 1 they sum to 10: times 0.8.
     noisy = np.array([[6.0, -2.0, 3.0, 1.0], [-1.0, -2.0, -3.0, 5.0]])
-    np.testing.assert_allclose(private_tables._finish(noisy, None), [[4.8, 0, 2.4, 0.8], [0, 0, 0, 0]])
-    np.testing.assert_allclose(private_tables._finish(noisy, np.array([20, 3])), [[12, 0, 6, 2], [0, 0, 0, 3]])
+    np.testing.assert_allclose(private_tables._finish(noisy), [[4.8, 0, 2.4, 0.8], [0, 0, 0, 0]])
 
 
-def test_declared_totals_are_met_and_noisy_ones_are_right_on_average():
+def test_noisy_totals_are_right_on_average():
     counts = people(200, 30, lambda z, s: 0.3 + 0 * z)
-    told = release(counts, 1.0, totals=counts.sum((0, 1)))
-    np.testing.assert_allclose(told.tables.sum((0, 1)), 30)
-    noisy = release(counts, 1.0).tables.sum((0, 1))
+    told = release(counts, 1.0)
+    noisy = told.tables.sum((0, 1))
     # A sum of 4 cells has variance 8, the mean over 200 clients a deviation of sqrt(8 / 200) = 0.2.
     assert abs(noisy.mean() - 30) < 5 * 0.2 and noisy.var() == pytest.approx(8, rel=0.6)
     assert told.tables.min() >= 0
-
-
-def test_tables_with_labels_are_released_cell_by_cell_and_summed():
-    counts = np.random.default_rng(1).poisson(40, (6, 2, 2, 2))
-    told = release(counts, 1.0)
-    assert told.tables.shape == counts.shape and told.counts.shape == (2, 2, 6)
-    np.testing.assert_allclose(told.counts[1, 0, 4], told.tables[4, 1, :, 0].sum())
-    assert abs(told.tables - counts).max() < 20 and not np.isclose(told.tables, counts).any()
-    assert set(chance(told, draws=20)) == set(ATOMS)
 
 
 # --- the account -----------------------------------------------------------------------------------------
@@ -204,22 +193,6 @@ def test_the_band_is_made_from_the_release_alone():
 FAIR = np.full((2, 2, 3), 20)
 
 
-@pytest.mark.parametrize(("counts", "keys", "words"), [
-    (FAIR / 240, {}, "float64"),
-    (FAIR[0], {}, r"\[2, 3\]"),
-    (-FAIR, {}, "-20"),
-    (FAIR[:, :, :0], {}, r"\[2, 2, 0\]"),
-    (FAIR, {"epsilon": 0}, "epsilon is 0"),
-    (FAIR, {"epsilon": math.inf}, "epsilon is inf"),
-    (FAIR, {"totals": [1, 2]}, "each of the 3 clients"),
-    (FAIR, {"totals": [1, -2, 3]}, "at least 0"),
-    (np.zeros((2, 2, 1), int), {"seed": 1, "totals": [0]}, "not all of them 0"),
-])
-def test_bad_tables_are_refused_in_words(counts, keys, words):
-    with pytest.raises(ValueError, match=words):
-        release(counts, **{"epsilon": 1.0, **keys})
-
-
 def test_a_release_that_leaves_nobody_is_refused():
     seeds = [s for s in range(20) if (_empty(s))]
     assert 3 < len(seeds) < 17      # the noise of an empty table sums to less than 0 half of the time
@@ -235,10 +208,6 @@ def _empty(seed):
 
 
 def test_bad_arguments_are_refused_in_words():
-    with pytest.raises(ValueError, match="delta is 1"):
-        TableLedger(1.0, 1.0)
-    with pytest.raises(ValueError, match="releases is -1"):
-        TableLedger(1.0).epsilon(-1)
     told = release(FAIR, 1.0)
     with pytest.raises(ValueError, match="shuffle is 'all'"):
         band(told, shuffle="all")

@@ -38,18 +38,18 @@ def corners(curve):
 
 def test_and_by_hand():
     # yhat = 1 is never said to group 0 and to half of group 1: (0, 1/2). Clients: the diagonal, ties in their order.
-    # Region: the triangle (0, 0), (0, 1/2), (1, 1), of area 1/4. Bits: the hull's edges are (0, 1/4) and (1/2, 1/4),
+    # Bits: the hull's edges are (0, 1/4) and (1/2, 1/4),
     # so J = h(1/2) - 3/4 h(1/3) = 1.5 - 3/4 log2 3, and clients tell nothing.
     told = hull(AND)
     assert corners(told.predictions) == [(0, 0, None), (0, 0.5, 1), (1, 1, 0)]
     assert corners(told.clients) == [(0, 0, None), (0.5, 0.5, 0), (1, 1, 1)]
     assert [(v.x, v.y, v.source, v.index) for v in told.added] == [(0, 0.5, "prediction", 1)]
-    assert told.area == 0.25 and abs(told.unique - (1.5 - 0.75 * math.log2(3))) < 1e-15
+    assert abs(told.unique - (1.5 - 0.75 * math.log2(3))) < 1e-15
 
 
 def test_shared_corners_are_the_clients():
     told = hull(REDUNDANT)
-    assert told.unique == 0 and told.added == () and told.area == 0
+    assert told.unique == 0 and told.added == ()
     assert [(round(v.x, 12), round(v.y, 12), v.source) for v in told.hull] == [
         (0, 0, "client"), (0.1, 0.9, "client"), (1, 1, "client")]
 
@@ -73,7 +73,7 @@ def test_equals_the_closed_form():
         for table in (counts, counts / counts.sum()):
             told = hull(table)
             assert abs(told.unique - decompose(table).unique) <= 1e-12
-            assert bool(told.added) == (told.unique > 1e-15) == (told.area > 1e-15)
+            assert bool(told.added) == (told.unique > 1e-15)
             seen += bool(told.added)
     assert seen > 20
 
@@ -102,9 +102,7 @@ def test_groups_against_the_rest():
     assert list(one_against_rest(counts[[1, 2, 3]])) == [2]      # an empty group between two leaves one hull
 
 
-@pytest.mark.parametrize("counts, words", [
-    (np.ones((3, 2, 2), int), "has 3 groups; .* use one_against_rest"), (AND * [[[1]], [[0]]], "no samples in group 1"),
-    (np.ones((2, 2), int), "has 2 axes"), (AND * 1.0, "sums to 100")])
+@pytest.mark.parametrize("counts, words", [(np.ones((2, 2), int), "has 2 axes"), (AND * 1.0, "sums to 100")])
 def test_refused(counts, words):
     with pytest.raises(ValueError, match=words):
         hull(counts)
