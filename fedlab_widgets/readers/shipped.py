@@ -21,74 +21,29 @@ _INSTALLED = Path(__file__).parents[1] / "data"
 _CHECKOUT = Path(__file__).parents[2] / "data"
 _REMEDY = "restore it from git (`git checkout -- data`) or reinstall fedlab-widgets"
 
-_FILES = {  # bytes and SHA-256, as in data/SOURCES.md
-    "adult/adult.data.gz": (408969, "c7a2b4716a97f930123e0baf879188d701e798172631a654fc703d4b082907f3"),
-    "adult/adult.test.gz": (205254, "8a2c1bffa6e7ce5abfa43881ae5e87c4311ebc2b3cd526c9c40a43f19f06f799"),
-    "mnist/train-images-idx3-ubyte.gz": (
-        9719438,
-        "0b367032e93c5d0cea0925647cfdb18614af8ee15f83e6f2fc2ad904a6835971",
-    ),
-    "mnist/train-labels-idx1-ubyte.gz": (
-        28857,
-        "1787548bbe0bff1ec2ecdc0ef292b02df999e2d1a6002d27500982c652b17203",
-    ),
-    "mnist/t10k-images-idx3-ubyte.gz": (
-        1616508,
-        "1a1a05eab793c14bb050b398624a11b0ffd1a2953baed553b1b9bd079e2a20be",
-    ),
-    "mnist/t10k-labels-idx1-ubyte.gz": (
-        4517,
-        "b91679a0acfe4ba0e50a2437a903084cba1f5f92592b016a25a7dfd00455798b",
-    ),
-    "austen/sense_sensibility.txt.gz": (
-        245131,
-        "b98e6534af4313bea0ac62ad565007aee27f8d8a4d2583d4000cf4bfc72ea205",
-    ),
-    "austen/pride_prejudice.txt.gz": (
-        248657,
-        "96c4f90d77b6be0fdea103138decbbf0ecd10b15eec26a5927c9fb459a90cc7e",
-    ),
-    "austen/mansfield_park.txt.gz": (
-        324746,
-        "84b7f4a6c606e833b5cebf68ce95bd60cd07193d09a2c51f0c7d8c41cb951909",
-    ),
-    "austen/emma.txt.gz": (324290, "20ec53e8cf90d81713c6c7cbd2622aebb147db64473eb11e6bce0d8e86c4cf74"),
-    "austen/northanger_abbey.txt.gz": (
-        161871,
-        "a427a192cf42da0d6e4d51a4e0958883d8b07b0575699539d3d30e5bb050eb86",
-    ),
-    "austen/persuasion.txt.gz": (
-        170876,
-        "323619e3e69a7d09e9179d3ba22ff53196c2cbf01810ce0eefc929ff5398e2f1",
-    ),
-    "austen/transformer.safetensors.gz": (
-        199700,
-        "2512fba816a298b15068bcb1a31d05c72464dee8f83e1a42181d85bd68e786a1",
-    ),
-    "heart_disease/processed.cleveland.data.gz": (
-        3439,
-        "8ee02964362f00c289ad0742e142b8170e1776246392b8eed0750b6371f74058",
-    ),
-    "heart_disease/processed.hungarian.data.gz": (
-        2329,
-        "80afd757332a243867ba6cf5935b401a1d7cf48aca613ff2f939aa2122f6d963",
-    ),
-    "heart_disease/processed.switzerland.data.gz": (
-        1111,
-        "2887f41a827b530f6e473ea8342fb6e615af12bc7a54d08492afeed3b9f3cac6",
-    ),
-    "heart_disease/processed.va.data.gz": (
-        1829,
-        "86a746a96d45473e17bd51e96afd40d13fbefdcce14d3124ae999debb415cb07",
-    ),
-    "counties/counties.csv.gz": (73808, "585f7c8d35617670d5c76d106e64c1d0c74b7b6a13b21174d6b239f238a993da"),
-    "emails/people.csv.gz": (31972, "ebf2dbf094035ea4e6ded16dddf4dc35add2520a9e321382da9207df8c7b2d51"),
-    "msweb/visits.csv.gz": (364119, "54ffa2cb3fb8eeae4facb32886da599e6c1af774a15508587b3f934b187be8dd"),
-    "reviews/reviews.csv.gz": (130735, "fc750d3969a74147f6edc4c4f663e15369b2cbd81e21d1bd79d3837b7c8a53cb"),
-    "parkinsons/parkinsons_updrs.data.gz": (
-        284894,
-        "ec885a5157077b00d1ff5dd0d24ca57d3cfbe083f0c252c89bcc80f742d74f63",
-    ),
+_FILES = {  # their SHA-256, as in data/SOURCES.md
+    "adult/adult.data.gz": "c7a2b4716a97f930123e0baf879188d701e798172631a654fc703d4b082907f3",
+    "adult/adult.test.gz": "8a2c1bffa6e7ce5abfa43881ae5e87c4311ebc2b3cd526c9c40a43f19f06f799",
+    "mnist/train-images-idx3-ubyte.gz": "0b367032e93c5d0cea0925647cfdb18614af8ee15f83e6f2fc2ad904a6835971",
+    "mnist/train-labels-idx1-ubyte.gz": "1787548bbe0bff1ec2ecdc0ef292b02df999e2d1a6002d27500982c652b17203",
+    "mnist/t10k-images-idx3-ubyte.gz": "1a1a05eab793c14bb050b398624a11b0ffd1a2953baed553b1b9bd079e2a20be",
+    "mnist/t10k-labels-idx1-ubyte.gz": "b91679a0acfe4ba0e50a2437a903084cba1f5f92592b016a25a7dfd00455798b",
+    "austen/sense_sensibility.txt.gz": "b98e6534af4313bea0ac62ad565007aee27f8d8a4d2583d4000cf4bfc72ea205",
+    "austen/pride_prejudice.txt.gz": "96c4f90d77b6be0fdea103138decbbf0ecd10b15eec26a5927c9fb459a90cc7e",
+    "austen/mansfield_park.txt.gz": "84b7f4a6c606e833b5cebf68ce95bd60cd07193d09a2c51f0c7d8c41cb951909",
+    "austen/emma.txt.gz": "20ec53e8cf90d81713c6c7cbd2622aebb147db64473eb11e6bce0d8e86c4cf74",
+    "austen/northanger_abbey.txt.gz": "a427a192cf42da0d6e4d51a4e0958883d8b07b0575699539d3d30e5bb050eb86",
+    "austen/persuasion.txt.gz": "323619e3e69a7d09e9179d3ba22ff53196c2cbf01810ce0eefc929ff5398e2f1",
+    "austen/transformer.safetensors.gz": "2512fba816a298b15068bcb1a31d05c72464dee8f83e1a42181d85bd68e786a1",
+    "heart_disease/processed.cleveland.data.gz": "8ee02964362f00c289ad0742e142b8170e1776246392b8eed0750b6371f74058",
+    "heart_disease/processed.hungarian.data.gz": "80afd757332a243867ba6cf5935b401a1d7cf48aca613ff2f939aa2122f6d963",
+    "heart_disease/processed.switzerland.data.gz": "2887f41a827b530f6e473ea8342fb6e615af12bc7a54d08492afeed3b9f3cac6",
+    "heart_disease/processed.va.data.gz": "86a746a96d45473e17bd51e96afd40d13fbefdcce14d3124ae999debb415cb07",
+    "counties/counties.csv.gz": "585f7c8d35617670d5c76d106e64c1d0c74b7b6a13b21174d6b239f238a993da",
+    "emails/people.csv.gz": "ebf2dbf094035ea4e6ded16dddf4dc35add2520a9e321382da9207df8c7b2d51",
+    "msweb/visits.csv.gz": "54ffa2cb3fb8eeae4facb32886da599e6c1af774a15508587b3f934b187be8dd",
+    "reviews/reviews.csv.gz": "fc750d3969a74147f6edc4c4f663e15369b2cbd81e21d1bd79d3837b7c8a53cb",
+    "parkinsons/parkinsons_updrs.data.gz": "ec885a5157077b00d1ff5dd0d24ca57d3cfbe083f0c252c89bcc80f742d74f63",
 }
 
 _ADULT = (
@@ -113,10 +68,6 @@ _CHAPTER = re.compile(r"^(?:CHAPTER|Chapter) (?:[IVXL]+|[0-9]+)$", re.M)
 _NOT_HERS = re.compile(r"^(?:VOLUME [IVX]+|FINIS|Finis|THE END)$|^A NOTE ON THE TEXT$.*", re.M | re.S)
 
 
-class DataError(BadInput):
-    """A data file is missing or damaged: one sentence with the file, what is wrong and the remedy."""
-
-
 @dataclass(frozen=True, eq=False)
 class Table:
     """One data set in memory.
@@ -137,11 +88,11 @@ class Table:
 
 
 def data_folder() -> Path:
-    """Where the data lie: inside the installed package, else at the top of the checkout. Else DataError."""
+    """Where the data lie: inside the installed package, else at the top of the checkout. Else BadInput."""
     for folder in (_INSTALLED, _CHECKOUT):
         if folder.is_dir():
             return folder
-    raise DataError(f"no data folder: neither {_INSTALLED} nor {_CHECKOUT} exists; {_REMEDY}")
+    raise BadInput(f"no data folder: neither {_INSTALLED} nor {_CHECKOUT} exists; {_REMEDY}")
 
 
 def crossed(attributes: list[tuple[np.ndarray, tuple[str, ...]]]) -> tuple[np.ndarray, tuple[str, ...]]:
@@ -159,10 +110,8 @@ def read_adult(sensitive: str = "sex", withhold: bool = True) -> Table:
     and 4 White), age in ranges (below 25, 35, 50, and from 50), and their combinations, such as sex x race.
 
     sensitive: one of these; withhold: leave that attribute's columns out of x. Other columns still tell of
-    it: relationship has Husband and Wife. Raises ValueError for another attribute, DataError for a bad file.
+    it: relationship has Husband and Wife. Raises BadInput for a bad file.
     """
-    if sensitive not in _GROUPS:
-        raise ValueError(f"sensitive must be one of {', '.join(_GROUPS)}, not {sensitive!r}")
     train, test = _adult_fields("adult/adult.data.gz"), _adult_fields("adult/adult.test.gz", skip=1)   # a comment
     fields = train + test
     table = {name: fields[i::len(_ADULT)] for i, name in enumerate(_ADULT)}
@@ -205,7 +154,7 @@ def read_mnist() -> Table:
     """MNIST, the official split: 60 000 training and 10 000 test images, x float32 [70000, 1, 28, 28].
 
     Grey values 0..1, then minus 0.1307 and over 0.3081, the training mean and deviation. x takes 220 MB, and
-    57 MB more while it is read. Raises DataError for a bad file.
+    57 MB more while it is read. Raises BadInput for a bad file.
     """
     x = np.empty((70_000, 1, 28, 28), dtype=np.float32)
     x[:60_000, 0] = _idx("mnist/train-images-idx3-ubyte.gz")
@@ -220,7 +169,7 @@ def read_digits() -> Table:
     """scikit-learn's 1 797 digits, x float32 [1797, 1, 8, 8], standardised on the training rows.
 
     One mean and one deviation serve all pixels. A fixed fifth of every digit is the test set. Raises
-    DataError where scikit-learn cannot read its file.
+    BadInput where scikit-learn cannot read its file.
     """
     package = find_spec("sklearn")   # whose import would take a second and a half
     try:
@@ -228,7 +177,7 @@ def read_digits() -> Table:
         table = np.loadtxt(file, delimiter=",")
         images, y = table[:, :-1].reshape(-1, 1, 8, 8), table[:, -1].astype(np.int64)
     except Exception as error:  # whatever gzip or NumPy make of a damaged installation
-        raise DataError(f"scikit-learn's digits cannot be read ({error}); reinstall scikit-learn") from None
+        raise BadInput(f"scikit-learn's digits cannot be read ({error}); reinstall scikit-learn") from None
     test = np.zeros(len(y), dtype=bool)
     order = np.random.RandomState(0).permutation(len(test))  # NumPy promises this stream never changes
     for digit in range(10):
@@ -243,7 +192,7 @@ def read_austen() -> dict[str, tuple[str, ...]]:
 
     Lines are joined into paragraphs, with a space for every run of blanks and a line break between paragraphs. Left out
     are headings of chapters and volumes, what stands before the first chapter, "Finis" and "The End", and the
-    editor's note at the end of Northanger Abbey. Raises DataError for a bad file.
+    editor's note at the end of Northanger Abbey. Raises BadInput for a bad file.
     """
     return {title: tuple(map(_paragraphs, _CHAPTER.split(_NOT_HERS.sub("", _read(name).decode()))[1:]))
             for title, name in _NOVELS.items()}
@@ -279,14 +228,12 @@ def _idx(name: str) -> np.ndarray:
 
 
 def _read(name: str) -> bytes:
-    """The unpacked content of a data file whose size and SHA-256 are right; DataError otherwise."""
-    path, (size, checksum) = data_folder() / name, _FILES[name]
+    """The unpacked content of a data file whose SHA-256 is right; BadInput otherwise."""
+    path = data_folder() / name
     try:
         packed = path.read_bytes()
     except OSError as error:
-        raise DataError(f"{path} cannot be read ({error.strerror}); {_REMEDY}") from None
-    if len(packed) != size:
-        raise DataError(f"{path} has {len(packed)} bytes instead of {size}; {_REMEDY}")
-    if sha256(packed).hexdigest() != checksum:
-        raise DataError(f"{path} is damaged: its SHA-256 is not the published one; {_REMEDY}")
+        raise BadInput(f"{path} cannot be read ({error.strerror}); {_REMEDY}") from None
+    if sha256(packed).hexdigest() != _FILES[name]:
+        raise BadInput(f"{path} is damaged: its SHA-256 is not the published one; {_REMEDY}")
     return gzip.decompress(packed)

@@ -109,7 +109,7 @@ def test_a_damaged_file_is_named(tmp_path, monkeypatch):
     shutil.copytree(readers.data_folder() / "austen", tmp_path / "data" / "austen")
     monkeypatch.setattr(readers, "_INSTALLED", tmp_path / "data")
     (tmp_path / "data" / "austen" / "emma.txt.gz").write_bytes(b"no")
-    with pytest.raises(fl.BadInput, match=r"emma\.txt\.gz has 2 bytes instead of 324290; restore it from git"):
+    with pytest.raises(fl.BadInput, match=r"emma\.txt\.gz is damaged: .*; restore it from git"):
         fl.Austen(context=16).load()
 
 

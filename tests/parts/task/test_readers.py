@@ -10,7 +10,7 @@ from sklearn.datasets import load_digits
 
 import fedlab_widgets as fl
 from fedlab_widgets.readers import shipped as readers
-from fedlab_widgets.readers.shipped import DataError, data_folder, read_adult, read_digits, read_mnist
+from fedlab_widgets.readers.shipped import data_folder, read_adult, read_digits, read_mnist
 
 
 @pytest.fixture(scope="module")
@@ -95,11 +95,6 @@ def test_the_withheld_attribute_is_absent_and_the_other_stays(sensitive, other):
     assert not any(np.array_equal(column, indicator) for column in withheld.x.T)
 
 
-def test_an_unknown_sensitive_attribute_is_refused():
-    with pytest.raises(ValueError, match="one of sex, race, sex x race, age, .*not 'shoe'"):
-        read_adult("shoe")
-
-
 @pytest.mark.slow
 def test_mnist(mnist):
     assert mnist.x.shape == (70000, 1, 28, 28) and mnist.x.dtype == np.float32
@@ -129,7 +124,7 @@ def test_digits(digits):
 
 def expect(problem, path):
     """The sentence: the file, what is wrong, the remedy, and no other exception behind it."""
-    with pytest.raises(DataError, match=re.escape(str(path)) + ".*" + problem) as caught:
+    with pytest.raises(fl.BadInput, match=re.escape(str(path)) + ".*" + problem) as caught:
         read_adult()
     assert "git checkout" in str(caught.value) and "reinstall" in str(caught.value)
     assert "\n" not in str(caught.value)
@@ -143,7 +138,7 @@ def test_a_missing_file(copied):
 
 def test_a_truncated_file(copied):
     copied.write_bytes(copied.read_bytes()[:-100])
-    expect("205154 bytes instead of 205254", copied)
+    expect("is damaged", copied)
 
 
 def test_a_corrupted_file(copied):
@@ -162,7 +157,7 @@ def test_an_unreadable_file(copied):
 def test_no_folder_at_all(tmp_path, monkeypatch):
     monkeypatch.setattr(readers, "_INSTALLED", tmp_path / "wheel")
     monkeypatch.setattr(readers, "_CHECKOUT", tmp_path / "checkout")
-    with pytest.raises(DataError, match="neither .*wheel nor .*checkout exists; restore .* reinstall"):
+    with pytest.raises(fl.BadInput, match="neither .*wheel nor .*checkout exists; restore .* reinstall"):
         data_folder()
 
 
@@ -175,13 +170,13 @@ def test_damaged_digits(monkeypatch):
         raise EOFError("file ended early")
 
     monkeypatch.setattr(np, "loadtxt", broken)
-    with pytest.raises(DataError, match="digits cannot be read .file ended early.; reinstall scikit-learn"):
+    with pytest.raises(fl.BadInput, match="digits cannot be read .file ended early.; reinstall scikit-learn"):
         read_digits()
 
 
 def test_sources_lists_the_checksums_that_are_checked():
     sources = (data_folder() / "SOURCES.md").read_text()
-    for name, (_, checksum) in readers._FILES.items():
+    for name, checksum in readers._FILES.items():
         assert f"{checksum}  {name}" in sources
 
 
