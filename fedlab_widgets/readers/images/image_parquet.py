@@ -10,9 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from ...core.errors import BadInput
-from ...core.machine import memory
-from ...core.text import size
 from ..splits import some, split_of
+from ..tables.table_limits import require_memory
 from .picture_pixels import decode
 from .pictures import File, Pictures, ReadOptions, name_of
 
@@ -166,6 +165,5 @@ def _check_size(folder: Path, paths: Sequence[Path]) -> None:
             rows += file.metadata.num_rows
             unpacked += sum(file.metadata.row_group(i).total_byte_size for i in range(file.num_row_groups))
     unpacked += ROW_BYTES * rows
-    if 2 * unpacked > (free := memory()[0]):
-        raise BadInput(f"path = {folder.name!r}: reading its Parquet files needs {size(2 * unpacked)} of memory, and "
-                       f"{size(free)} are free. Use fl.from_datasets, which loads images batch by batch.")
+    require_memory(2 * unpacked, f"path = {folder.name!r}: reading its Parquet files",
+                   "use fl.from_datasets, which loads images batch by batch")

@@ -15,10 +15,9 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from ...core.errors import BadInput
-from ...core.machine import memory
-from ...core.text import size
 from ...core.watched import watched
 from ..splits import held_out, split_of
+from ..tables.table_limits import require_memory
 from .pictures import File, Pictures, check_room, name_of, printable
 
 SHAPE = (1, 28, 28)
@@ -59,9 +58,8 @@ def read_leaf(folder: Path, files: Sequence[File]) -> Pictures:
     splits = _splits([file for file in files if is_leaf(folder.joinpath(*file))] or files)
     left_out = {name_of(file): "beside train/ and test/" for file in files if file not in splits}
     sizes = [folder.joinpath(*file).stat().st_size for file in splits]
-    if 3 * max(sizes) > (free := memory()[0]):
-        raise BadInput(f"path = {folder.name!r}: parsing its largest JSON file needs {size(3 * max(sizes))} of memory, "
-                       f"and {size(free)} are free. Make a smaller sample with the --sf option of preprocess.sh.")
+    require_memory(3 * max(sizes), f"path = {folder.name!r}: parsing its largest JSON file",
+                   "make a smaller sample with the --sf option of preprocess.sh")
     users: list[User] = []
     client: list[str] = []
     test: list[bool] = []

@@ -10,11 +10,9 @@ from typing import Any
 
 import numpy as np
 
-from ...core.errors import BadInput
-from ...core.machine import memory
-from ...core.text import size
 from ..report import Report
 from ..splits import held_out
+from ..tables.table_limits import require_memory
 from .photos import Photo
 
 File = tuple[str, ...]   # the path of a file below the folder that is read
@@ -99,11 +97,9 @@ class Pictures:
 
 def check_room(folder: Path, rows: int, shape: Sequence[int], way_out: str) -> None:
     """Raises BadInput where a run on so many pictures [channels, height, width] cannot fit into the free memory."""
-    need, there = EACH_VALUE * rows * math.prod(shape), memory()[0]
-    if need > there:
-        what = f"images of {shape[1]} × {shape[2]} pixels" if len(shape) == 3 else "samples"
-        raise BadInput(f"path = {folder.name!r}: a run on its {rows:,} {what} needs {size(need)} of memory, and "
-                       f"{size(there)} are free; {way_out}")
+    what = f"images of {shape[1]} × {shape[2]} pixels" if len(shape) == 3 else "samples"
+    need = EACH_VALUE * rows * math.prod(shape)
+    require_memory(need, f"path = {folder.name!r}: a run on its {rows:,} {what}", way_out)
 
 
 def in_folder_order(values: Iterable[str]) -> list[str]:

@@ -103,3 +103,13 @@ def parquet():
         return file.getvalue()
 
     return write
+
+
+@pytest.fixture
+def fill_memory(monkeypatch):
+    """A function after which only 100 bytes are free, and even small needs are checked."""
+    def fill():
+        monkeypatch.setattr("fedlab_widgets.core.machine.memory", lambda: (100, 100))
+        monkeypatch.setattr("fedlab_widgets.readers.tables.table_limits.NEGLIGIBLE", 0)
+
+    return fill

@@ -10,7 +10,7 @@ import torch
 from PIL import Image
 
 import fedlab_widgets as fl
-from fedlab_widgets.readers.images import image_parquet, leaf_json, picture_folder
+from fedlab_widgets.readers.images import image_parquet, picture_folder
 from fedlab_widgets.readers.images.leaf_json import VOCABULARY
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -162,7 +162,7 @@ def test_image_parquet(tmp_path, parquet, seed, name):
     assert fl.from_folder(tmp_path / name.format(split="train"), size=2, colour=False).shape == (12, 1, 2, 2)
 
 
-def test_parquet_that_cannot_be_used(tmp_path, parquet, refused, monkeypatch):
+def test_parquet_that_cannot_be_used(tmp_path, parquet, refused, monkeypatch, fill_memory):
     import pandas as pd
 
     x, y, _ = dataset(0, (1, 4, 4))
@@ -174,7 +174,7 @@ def test_parquet_that_cannot_be_used(tmp_path, parquet, refused, monkeypatch):
     refused(lambda: fl.from_folder(tmp_path), "several folders")
     pd.DataFrame({"x": y}).to_parquet(tmp_path / "b" / "train.parquet")
     refused(lambda: fl.from_folder(tmp_path / "b"), "fl.from_file")
-    monkeypatch.setattr(image_parquet, "memory", lambda: (1000, 1000))
+    fill_memory()
     monkeypatch.setattr(image_parquet, "read_table", None)   # refused before any column is read
     refused(lambda: fl.from_folder(tmp_path / "a"), "of memory")
 
@@ -198,7 +198,7 @@ def test_leaf_folders_as_preprocessing_leaves_them(tmp_path, monkeypatch, seed, 
     assert samples(fl.from_folder(tmp_path)) == expected(x, y, test, writers.tolist())
 
 
-def test_leaf_shakespeare_and_synthetic(tmp_path, refused, monkeypatch):
+def test_leaf_shakespeare_and_synthetic(tmp_path, refused, monkeypatch, fill_memory):
     text = "To be, or not to be, that is the question"
     windows = {"x": [text[i:i + 8] for i in range(20)], "y": list(text[8:28])}
     for stage in ("all_data", "sampled_data"):
@@ -210,7 +210,7 @@ def test_leaf_shakespeare_and_synthetic(tmp_path, refused, monkeypatch):
     leaf(tmp_path / "vectors" / "data.json", {user: {"x": [[-1.5, 2.0]] * 6, "y": [0, 4.0] * 3} for user in "ab"})
     task = fl.from_folder(tmp_path / "vectors")
     assert task.labels == ("0", "4") and task.load().x[0].tolist() == [-1.5, 2.0]
-    monkeypatch.setattr(leaf_json, "memory", lambda: (100, 100))
+    fill_memory()
     refused(lambda: fl.from_folder(tmp_path / "vectors"), "of memory")
 
 

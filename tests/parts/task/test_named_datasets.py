@@ -13,7 +13,6 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.cli.download import download
 from fedlab_widgets.core.errors import DiskProblem
-from fedlab_widgets.parts.task.benchmarks import downloadable
 from fedlab_widgets.parts.task.benchmarks.downloadable import Downloadable, DownloadError, NotDownloaded
 from fedlab_widgets.readers.images.leaf_json import CHARACTERS, VOCABULARY
 
@@ -201,7 +200,7 @@ def test_cancelling_leaves_no_partial_dataset(publish, tmp_path):
         assert list((tmp_path / "cache").iterdir()) == []
 
 
-def test_damaged_files_and_folders_name_the_remedy(hub, publish, refused, monkeypatch, tmp_path):
+def test_damaged_files_and_folders_name_the_remedy(hub, publish, refused, monkeypatch, tmp_path, fill_memory):
     publish(fl.CIFAR10)
     task = fl.CIFAR10().download(False)
     content = bytearray(task.path.read_bytes())
@@ -209,7 +208,7 @@ def test_damaged_files_and_folders_name_the_remedy(hub, publish, refused, monkey
     task.path.write_bytes(content)
     refused(task.load, "is damaged", "download(force=True)")
     assert len(task.download(False, force=True).load().y) == 70
-    monkeypatch.setattr(downloadable, "memory", lambda: (1000, 1000))
+    fill_memory()
     refused(task.load, "of memory")
     hub.files = dict.fromkeys(hub.files, b"<html>Sign in</html>")
     with pytest.raises(DownloadError, match="not as expected.*not a valid Parquet file"):

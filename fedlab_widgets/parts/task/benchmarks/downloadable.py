@@ -18,10 +18,10 @@ import numpy as np
 from ....core.data.client_data import Data
 from ....core.errors import BadInput, DiskProblem
 from ....core.files import put_in_place, settle
-from ....core.machine import memory
 from ....core.text import size
 from ....readers.cache_folder import cache_folder
 from ....readers.download_sources import DOWNLOADING, Progress, Unreachable
+from ....readers.tables.table_limits import require_memory
 from .named_dataset import NamedDataset
 
 Prepared = dict[str, np.ndarray]
@@ -115,7 +115,7 @@ class Downloadable(NamedDataset):
                                 f"{self.host}). Press Download in the lab, call {self._call()}, or run fedlab download "
                                 f"{self._title}.")
         try:
-            self.check_memory(self.path.stat().st_size, "Close other programs")
+            self.check_memory(self.path.stat().st_size, "close other programs")
             with np.load(self.path, allow_pickle=False) as file:
                 return self.select(dict(file))
         except BadInput:
@@ -125,9 +125,7 @@ class Downloadable(NamedDataset):
 
     def check_memory(self, needed: int, way_out: str) -> None:
         """Raise BadInput if that many bytes are not free."""
-        if needed > (free := memory()[0]):
-            raise BadInput(f"task = {self._title} needs {size(needed)} of memory, and {size(free)} are free. "
-                           f"{way_out}.")
+        require_memory(needed, f"task = {self._title}", way_out)
 
     def _call(self, arguments: str = "") -> str:
         return f"fl.{type(self).__name__}().download({arguments})"

@@ -77,7 +77,7 @@ class ImageBenchmark(Downloadable):
             return _floats(torch.from_numpy(arrays["x"][mask])).numpy()
 
         self.check_memory(5 * int((train | test).sum()) * arrays["x"][0].size,
-                          "Reduce task.writers" if clients else "Close other programs")
+                          "reduce task.writers" if clients else "close other programs")
         return federated_data(scaled, arrays[column], train, test, labels=tuple(arrays[f"{column}_names"].tolist()),
                               **clients)
 

@@ -77,7 +77,7 @@ class Shakespeare(Downloadable):
         if not enough.any():
             raise BadInput(f"task.stride = {self.stride} leaves no role with {FEWEST} training samples. Reduce it.")
         chosen = of_some_clients(client, self.roles, enough)
-        self.check_memory(5 * CONTEXT * int((chosen & (train | test)).sum()), "Increase task.stride or set task.roles")
+        self.check_memory(5 * CONTEXT * int((chosen & (train | test)).sum()), "increase task.stride or set task.roles")
         return federated_data(lambda mask: arrays["x"][mask], arrays["y"], chosen & train, chosen & test, client,
                               arrays["client_names"].tolist(), labels=VOCABULARY_NAMES, integer_inputs=True)
 
