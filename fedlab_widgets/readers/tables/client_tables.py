@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path, PurePath
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -219,56 +219,87 @@ def joined(tables: Mapping[str, Table]) -> Table:
     """The rows of all tables, with columns matched by name and a new column that names the client."""
     import pandas as pd
 
-    own, notes = _aligned(tables), [f"{client}: {note}" for client, table in tables.items() for note in table.notes]
-    names = list(dict.fromkeys(name for columns in own.values() for name in columns))
-    for client, columns in own.items():
-        if lacking := [name for name in names if name not in columns and not str(name).startswith("Unnamed: ")]:
-            notes.append(f"{client} lacks {', '.join(map(repr, lacking)):.120}, so these values count as missing")
-    sizes = [len(table.frame) for table in tables.values()]
-    starts = dict(zip(tables, np.cumsum([0, *sizes]).tolist(), strict=False))
-    label = next(name for name in ("client", "file", "source table", str(names)) if name not in names)
-    owner = pd.Series(pd.Categorical.from_codes(np.repeat(range(len(sizes)), sizes), list(tables), ordered=True))
-
-    def stacked(pieces: Mapping[str, pd.Series]) -> pd.Series:
-        filled = [piece.set_axis(pd.RangeIndex(starts[c], starts[c] + len(piece))) for c, piece in pieces.items()
-                  if piece.notna().any()]
-        return (pd.concat(filled) if filled else pd.Series(dtype=float)).reindex(owner.index)
-
-    def as_written(wanted: list[Any]) -> pd.DataFrame:
-        pieces: dict[Any, dict[str, pd.Series]] = {name: {} for name in wanted}
-        for client, table in tables.items():
-            there = [name for name in wanted if name in own[client]]
-            for name, column in zip(there, table.written(own[client][name] for name in there), strict=True):
-                pieces[name][client] = column if column.dtype == "category" else column.astype(object)
-        return pd.DataFrame({name: owner if name == label else stacked(pieces[name]) for name in wanted})
-
-    files = {client: table.files[0] | {"formats": {name: table.files[0]["formats"][column] for name, column in
-                                                   own[client].items() if column in table.files[0]["formats"]}}
-             for client, table in tables.items()}
-    frame, column_notes, row_numbers = {label: owner}, {}, set()
-    for name in names:
-        pieces = {client: tables[client].frame[own[client][name]] for client in tables if name in own[client]}
-        sorts = {_sort(piece): client for client, piece in pieces.items() if piece.notna().any()}
-        if all(map(counts_rows, pieces.values())):
-            row_numbers.add(name)
-        units = {file["formats"].get(name, {}).get("unit") for file in files.values()} - {None}
-        if len(sorts) > 1 or len(units) > 1:   # together they may show a format that one alone leaves open
-            found = typed(as_written([name]).map(spell, na_action="ignore"))
-            frame[name], note = found.frame[name], found.notes.get(name)
-            for file in files.values():
-                file["formats"] = {key: how for key, how in file["formats"].items() if key != name} | found.formats
-            if not found.formats:
-                held = listed([f"{sort} in {client}" for sort, client in sorts.items()])
-                note = f"column {name!r} contains {held}, so all its values count as categories"
-        else:
-            frame[name] = stacked({client: pd.to_datetime(piece, utc=True) if "dates" in sorts else piece
-                                   for client, piece in pieces.items()})
-            note = next((f"{client}: {said}" for client in pieces
-                         if (said := tables[client].column_notes.get(own[client][name]))), None)
+    stack = _Stack(tables)
+    frame, column_notes = {stack.label: stack.owner}, {}
+    for name in stack.names:
+        frame[name], note = stack.column(name)
         if note:
             column_notes[name] = note
-    return Table(pd.DataFrame(frame), as_written, tuple(files.values()), tuple(notes), column_notes, label,
-                 frozenset(row_numbers))
+    row_numbers = frozenset(name for name in stack.names if all(map(counts_rows, stack.pieces(name).values())))
+    return Table(pd.DataFrame(frame), stack.as_written, tuple(stack.files), tuple(stack.notes()), column_notes,
+                 stack.label, row_numbers)
+
+
+class _Stack:
+    """Tables one below the other. `names` are their columns, and `owner` is the new one, which is called `label`."""
+
+    def __init__(self, tables: Mapping[str, Table]) -> None:
+        import pandas as pd
+
+        self._tables, self._own = tables, _aligned(tables)
+        self.names = list(dict.fromkeys(name for columns in self._own.values() for name in columns))
+        self.label = next(name for name in ("client", "file", "source table", str(self.names))
+                          if name not in self.names)
+        sizes = [len(table.frame) for table in tables.values()]
+        self._starts = dict(zip(tables, np.cumsum([0, *sizes]).tolist(), strict=False))
+        codes = np.repeat(range(len(sizes)), sizes)
+        self.owner = pd.Series(pd.Categorical.from_codes(codes, list(tables), ordered=True))
+        self.files = [table.files[0] | {"formats": self._renamed(client, table.files[0]["formats"])}
+                      for client, table in tables.items()]
+
+    def notes(self) -> Iterator[str]:
+        yield from (f"{client}: {note}" for client, table in self._tables.items() for note in table.notes)
+        for client, own in self._own.items():
+            if lacking := [name for name in self.names if name not in own and not str(name).startswith("Unnamed: ")]:
+                yield f"{client} lacks {', '.join(map(repr, lacking)):.120}, so these values count as missing"
+
+    def pieces(self, name: Any) -> dict[str, pd.Series]:
+        return {client: self._tables[client].frame[own[name]] for client, own in self._own.items() if name in own}
+
+    def column(self, name: Any) -> tuple[pd.Series, str | None]:
+        """A column of all rows, and any note on how it was converted."""
+        import pandas as pd
+
+        pieces = self.pieces(name)
+        sorts = {_sort(piece): client for client, piece in pieces.items() if piece.notna().any()}
+        units = {file["formats"].get(name, {}).get("unit") for file in self.files} - {None}
+        if len(sorts) > 1 or len(units) > 1:   # together they may show a format that one alone leaves open
+            return self._typed_together(name, sorts)
+        if "dates" in sorts:
+            pieces = {client: pd.to_datetime(piece, utc=True) for client, piece in pieces.items()}
+        notes = (f"{client}: {said}" for client in pieces
+                 if (said := self._tables[client].column_notes.get(self._own[client][name])))
+        return self._stacked(pieces), next(notes, None)
+
+    def as_written(self, wanted: list[Any]) -> pd.DataFrame:
+        import pandas as pd
+
+        pieces: dict[Any, dict[str, pd.Series]] = {name: {} for name in wanted}
+        for client, own in self._own.items():
+            there = [name for name in wanted if name in own]
+            for name, column in zip(there, self._tables[client].written(map(own.get, there)), strict=True):
+                pieces[name][client] = column if column.dtype == "category" else column.astype(object)
+        return pd.DataFrame({name: self.owner if name == self.label else self._stacked(pieces[name])
+                             for name in wanted})
+
+    def _typed_together(self, name: Any, sorts: Mapping[str, str]) -> tuple[pd.Series, str | None]:
+        found = typed(self.as_written([name]).map(spell, na_action="ignore"))
+        for file in self.files:
+            file["formats"] = {key: how for key, how in file["formats"].items() if key != name} | found.formats
+        if found.formats:
+            return found.frame[name], found.notes.get(name)
+        held = listed([f"{sort} in {client}" for sort, client in sorts.items()])
+        return found.frame[name], f"column {name!r} contains {held}, so all its values count as categories"
+
+    def _stacked(self, pieces: Mapping[str, pd.Series]) -> pd.Series:
+        import pandas as pd
+
+        filled = [piece.set_axis(pd.RangeIndex(len(piece)) + self._starts[client]) for client, piece in pieces.items()
+                  if piece.notna().any()]
+        return (pd.concat(filled) if filled else pd.Series(dtype=float)).reindex(self.owner.index)
+
+    def _renamed(self, client: str, formats: Mapping[Any, Any]) -> dict[Any, Any]:
+        return {name: formats[column] for name, column in self._own[client].items() if column in formats}
 
 
 def _aligned(tables: Mapping[str, Table]) -> dict[str, dict[Any, Any]]:

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 WORKBOOKS = (ZIP, b"\xd0\xcf\x11\xe0")   # how they begin: new ones, and old ones or those with a password
 ERROR = re.compile(r"#(?:N/A|DIV/0!|VALUE!|REF!|NAME\?|NUM!|NULL!)|Err:\d+")   # of formulas
 CELL_BYTES = 50   # as Python objects, then as text
+Ranges = list[tuple[tuple[int, int], tuple[int, int]]]   # each by its first and its last cell
 
 
 def sheet_as_csv(source: Path | bytes, name: str, sheet: str | None = None,
@@ -40,7 +41,7 @@ def sheet_as_csv(source: Path | bytes, name: str, sheet: str | None = None,
         sheet = preferred if sheet is None and preferred in book.sheet_names else sheet
         shown = [s.name for s in book.sheets_metadata if s.visible == SheetVisibleEnum.Visible]
         names = shown if sheet is None else [sheet]
-        sheets = [_sheet(book, each) for each in names]
+        sheets = dict(_with_merged_cells(book, each) for each in names)
     except (CalamineError, OSError) as error:
         raise BadInput(f"{name} cannot be read as a workbook ({error}): it may be password-protected or damaged, or "
                        "have a stray cell far from the table; open it in a spreadsheet, and save the sheet as "
@@ -56,32 +57,24 @@ def sheet_as_csv(source: Path | bytes, name: str, sheet: str | None = None,
                    "delete stray cells far from the table, or save the sheet as CSV")
     notes = [f"the sheet {table.name!r} was read, and not {others}; to read another, put it first in the "
              "workbook"] if others else []
-    return _csv(_rows(table)), notes, [each for each in shown if each != table.name]
+    return _csv(_rows(table, sheets[table])), notes, [each for each in shown if each != table.name]
 
 
-def _sheet(book: CalamineWorkbook, name: str) -> CalamineSheet:
+def _with_merged_cells(book: CalamineWorkbook, name: str) -> tuple[CalamineSheet, Ranges]:
     from python_calamine import MergedCellsNotSupported
 
     try:
-        return book.get_sheet_by_name(name, load_merged_cells=True)
+        sheet = book.get_sheet_by_name(name, load_merged_cells=True)
     except MergedCellsNotSupported:   # in OpenDocument
-        return book.get_sheet_by_name(name, load_merged_cells=False)
+        return book.get_sheet_by_name(name, load_merged_cells=False), []
+    return sheet, sheet.merged_cell_ranges
 
 
-def _merged(sheet: CalamineSheet) -> list[tuple[tuple[int, int], tuple[int, int]]]:
-    from python_calamine import MergedCellsNotSupported
-
-    try:
-        return sheet.merged_cell_ranges
-    except MergedCellsNotSupported:
-        return []
-
-
-def _rows(sheet: CalamineSheet) -> list[list[Any]]:
+def _rows(sheet: CalamineSheet, merged: Ranges) -> list[list[Any]]:
     """The cells of the table, without rows and columns that hold nothing of it."""
     rows: list[list[Any]] = sheet.to_python()
     (above, before), (last, end) = sheet.start or (0, 0), sheet.end or (0, 0)
-    for (top, left), (bottom, _) in _merged(sheet):
+    for (top, left), (bottom, _) in merged:
         if above <= top <= last and before <= left <= end:
             for row in rows[top - above + 1:bottom - above + 1]:
                 row[left - before] = rows[top - above][left - before]
