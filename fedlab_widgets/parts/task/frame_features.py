@@ -19,18 +19,20 @@ from .frame_roles import Roles
 from .frame_rows import FrameRows
 
 FEATURE_BYTES = 8  # a float32 in the task, and another once it is split for a run
+ROW_NUMBERS = Kind("number", useless="it numbers the rows", is_suspected=True)
 
 
 def column_kinds(table: Table, roles: Roles, rows: FrameRows) -> dict[Any, Kind]:
     """What each column without a role holds in all used rows. Raises BadInput for those that cannot be features."""
-    found, refused = {name: Kind("text", useless=_why_personal(name)) for name in roles.personal}, {}
+    found = {name: Kind("text", useless=_why_personal(name), is_suspected=True) for name in roles.personal}
+    refused = {}
     for name in roles.others:
         column = rows.frame[name]
         require_no_units(f"column {name!r}", column, "exclude it")
         try:
             is_numbering = name in table.row_numbers or column.dtype.kind in table.ID_KINDS and counts_rows(column)
             is_numbering = is_numbering and name not in roles.included
-            found[name] = Kind("number", useless="it numbers the rows") if is_numbering else kind_of(column)
+            found[name] = ROW_NUMBERS if is_numbering else kind_of(column)
         except BadInput as error:
             refused[name] = error
     if len(refused) == 1:

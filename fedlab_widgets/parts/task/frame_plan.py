@@ -97,6 +97,7 @@ def _report(layout: Layout, found: dict[Any, Kind], kinds: dict[Any, Kind], note
         validation_rows=0 if rows.validation_rows is None else len(rows.validation_rows),
         unseen=tuple(str(name) for name, kind in kinds.items() if kind.values and kind.values != found[name].values),
         how_read=(str(TargetReport(rows.kind, rows.y.different.tolist())), encoding_sentence(encodings)),
+        suspected=tuple(str(name) for name, kind in kinds.items() if kind.is_suspected),
     )
 
 

@@ -40,6 +40,7 @@ class Kind(NamedTuple):
     held: tuple[str, ...] = ()
     useless: str = ""
     values: tuple[str, ...] = ()
+    is_suspected: bool = False   # whether it is useless only by our guess, which the user must hear of
 
 
 class LearntTexts(TypedDict):

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from collections.abc import Iterable
+from dataclasses import dataclass
 
 from ..report import Report
 from . import party_tables
@@ -28,17 +29,11 @@ class FrameReport(Report):
     validation_rows: int = 0  # selected by a mask, and not counted in rows_used
     unseen: tuple[str, ...] = ()  # the columns with categories that only test rows have
     how_read: tuple[str, ...] = ()  # sentences on the kind of target and the encoding
+    suspected: tuple[str, ...] = ()  # the unused columns that seem to identify persons or to number the rows
 
     def text(self) -> str:
-        said = [f"{self.rows_read:,} rows were read and {self.rows_used:,} are used."]
-        said += [f"Another {self.validation_rows:,} are the validation set."] if self.validation_rows else []
-        said += left_out_sentences(self.dropped)
-        said += [f"Party {party} has {counts}." for party, counts in (self.matches or {}).items()]
-        said += [f"Features from the other columns: {len(self.features):,}."]
-        said += [f"Column {name} is not used: {why}." for name, why in self.unused.items()]
-        said += [f"Column {name} has values in the test set that no training row has." for name in self.unseen]
-        said += [f"{note[:1].upper()}{note[1:]}." for note in self.notes]
-        said += filter(None, self.how_read)
+        features = f"Features from the other columns: {len(self.features):,}."
+        said = [*self._on_rows(), features, *self._on_columns(self.unused), *filter(None, self.how_read)]
         if self.clients:
             named = ", ".join(
                 f"{i} {name!r}" if name[:1].isdigit() else f"{i} {name}" for i, name in enumerate(self.clients[:SOME])
@@ -48,15 +43,17 @@ class FrameReport(Report):
 
     def aloud(self) -> str:
         """What must not happen in silence: rows and columns left out, open values. "" where nothing did."""
-        quiet = replace(
-            self,
-            clients=(),
-            features=(),
-            how_read=(),
-            unused={name: why for name, why in self.unused.items() if why.startswith("it ")},
-        ).text()
-        return (
-            ""
-            if not (self.notes or self.dropped or "is not used" in quiet)
-            else quiet.replace(" Features from the other columns: 0.", "")
-        )
+        if not (self.notes or self.dropped or self.suspected):
+            return ""
+        return " ".join([*self._on_rows(), *self._on_columns(self.suspected)])
+
+    def _on_rows(self) -> list[str]:
+        said = [f"{self.rows_read:,} rows were read and {self.rows_used:,} are used."]
+        said += [f"Another {self.validation_rows:,} are the validation set."] if self.validation_rows else []
+        said += left_out_sentences(self.dropped)
+        return said + [f"Party {party} has {counts}." for party, counts in (self.matches or {}).items()]
+
+    def _on_columns(self, unused: Iterable[str]) -> list[str]:
+        said = [f"Column {name} is not used: {self.unused[name]}." for name in unused]
+        said += [f"Column {name} has values in the test set that no training row has." for name in self.unseen]
+        return said + [f"{note[:1].upper()}{note[1:]}." for note in self.notes]
