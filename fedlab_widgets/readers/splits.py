@@ -243,18 +243,12 @@ def some(names: Iterable[str]) -> str:
     return listed(shown if len(shown) <= 4 else [*shown[:3], f"{len(shown) - 3:,} more"])
 
 
-def repeated(x: np.ndarray, y: np.ndarray, test: np.ndarray) -> list[str]:
-    """A note if more test samples equal a training sample than the repetitions within the training set explain."""
-    keys = sample_hashes(x, y)
-    return overlap(keys[~test], keys[test])
-
-
 def sample_hashes(x: np.ndarray, y: np.ndarray) -> np.ndarray:
     return hashes(x, 0) + hashes(y, 1)
 
 
 def overlap(trained: np.ndarray, tested: np.ndarray, argument: str = "test") -> list[str]:
-    """`repeated`, from the hashes of the training samples and of those in `argument`."""
+    """A note if more hashes in `argument` are those of training samples than the repetitions among these explain."""
     counts = np.unique(trained, return_counts=True)[1]
     chance, both = counts[counts > 1].sum() / len(trained), int(np.isin(tested, trained).sum())
     expected = chance * len(tested)

@@ -95,7 +95,8 @@ class OnSites(Executor):
 
     def updates(self, round: Round) -> Iterator[ClientResults]:
         # The key is committed with the round, so a site's state advances exactly if its update was used.
-        return iter([ClientResults(_payload(reply), [Write(*SITE_UPDATES, i[None], torch.tensor([[key]]))], None,
+        return iter([ClientResults(Payload(under("payload", reply), reply["bytes"]),
+                                   [Write(*SITE_UPDATES, i[None], torch.tensor([[key]]))], None,
                                    reply["loss"], buffers=_buffers(round.plan, reply),
                                    sent={kind: [t] for kind, t in under("sent", reply).items()})
                      for i, (key, reply) in zip(round.cohort.ids, self._of_cohort(round, "train"), strict=True)])
@@ -171,10 +172,6 @@ class OnSites(Executor):
 
         return Question(pack(request.model_dump(), tensors), receive,
                         lambda: all(self._replies.get((site, step), (None,))[0] == keys[step] for step in steps))
-
-
-def _payload(reply: Tensors) -> Payload:
-    return Payload(under("payload", reply), reply["bytes"])
 
 
 def _buffers(plan: Plan, reply: Tensors) -> Tensor | None:

@@ -31,20 +31,13 @@ from .arrays import Arrays, earlier_read_as, put_schema
 from .frame_features import file_forms
 from .frame_held_out import ids_in
 from .frame_notes import leak_signs
-from .frame_roles import SPLIT_BY, tables_in
+from .frame_roles import SPLIT_BY, Request, tables_in
 from .frame_rows import check_count
 from .objective import Options
 from .table_task import Arguments, table_task
 
 STATED = ("outcome", "sensitive", "favourable", "kind")  # by the schema
-UNDECLARED = {
-    "exclude": (),
-    "include": (),
-    "missing": "category",
-    "withhold": True,
-    "unlabelled": None,
-    "scale_targets": None,
-}
+UNDECLARED = ("exclude", "include", "missing", "withhold", "unlabelled", "scale_targets")
 READ = ("schema", "client", "test", "validation", *SPLIT_BY)
 
 
@@ -117,7 +110,8 @@ def _checked_schema(choices: Mapping[str, Any]) -> Schema:
         given, stated = choices.get(argument), getattr(schema, argument)
         if given is not None and (tuple(given) if isinstance(given, list | tuple) else spell(given)) != stated:
             raise BadInput(f"{argument} = {given!r}, but the schema has {stated!r}; state it only in the schema")
-    for argument, default in UNDECLARED.items():
+    for argument in UNDECLARED:
+        default = Request._field_defaults[argument]
         if (given := choices.get(argument, default)) is not default and given != default:
             raise BadInput(
                 f"{argument} = {given!r:.60} cannot be used with a schema, which declares the features, labels and "

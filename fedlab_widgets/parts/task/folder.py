@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping, Sequence
-from copy import copy
 from dataclasses import replace
 from functools import partial
 from itertools import compress
@@ -302,8 +301,9 @@ def _files(found: Pictures) -> list[Path]:
 
 
 def _made(found: Pictures, validation_set: Pictures | None, rows: PhotoRows | None, arguments: Arguments) -> TableTask:
-    table, splitting, options = _table(found, rows), arguments.splitting, copy(arguments.options)
-    options.kind = rows.kind if rows and rows.labels else options.kind or "classification"
+    table, splitting = _table(found, rows), arguments.splitting
+    kind = rows.kind if rows and rows.labels else arguments.options.kind
+    options = arguments.options.with_kind(kind or "classification")
     if found.test is not None:
         splitting = replace(splitting, test=splits.TEST_SHARE)  # so that no client's name defines another test set
     if validation_set is not None:

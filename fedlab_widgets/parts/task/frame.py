@@ -308,29 +308,12 @@ def _is_literal(value: Any) -> bool:
 
 def made_by(task: Arrays, start: str, choices: dict, name: str) -> Arrays:
     """The task with the call that makes it again, for whoever resumes a run without its rows."""
-    usual = {
-        "favourable": None,
-        "sensitive": None,
-        "client": None,
-        "exclude": (),
-        "include": (),
-        "missing": "category",
-        "withhold": True,
-        "keep_rows": False,
-        "test": None,
-        "validation": 0.2,
-        "kind": None,
-        "scale_targets": None,
-        "loss": None,
-        "metrics": None,
-        "unlabelled": None,
-        "schema": None,
-        "join": None,
-        "how": "inner",
-        **dict.fromkeys(SPLIT_BY),
-    }
-    if choices.get("schema") is not None:
-        usual |= {"outcome": None, "validation": None}
+    usual = Request._field_defaults | dict.fromkeys(("loss", "metrics", "schema", "join"))
+    usual |= {"keep_rows": False, "how": "inner"}
+    if choices.get("schema") is None:
+        del usual["outcome"]  # it is written even if there is none
+    else:
+        usual["validation"] = None
     objects = ["test", "loss", "metrics", "output", *SPLIT_BY]
     objects += [] if splits.is_share(choices.get("validation")) else ["validation"]
     written = {

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from copy import copy
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -34,8 +33,7 @@ def frame_task(layout: Layout, schema: dict, name: str, keep_rows: bool, options
     if test_tables := named_tables(splitting.test, layout, schema):
         splitting = replace(splitting, test=held_out_samples("test", test_tables, layout, schema))
     splitting = replace(splitting, validation=validation_set(layout, schema))
-    options = copy(options)
-    options.kind = rows.kind
+    options = options.with_kind(rows.kind)
     scales_targets = request.scale_targets is not False  # unlike arrays, also with a loss of the user's
     arguments = Arguments(name, keep_rows, splitting, options, request.favourable, scales_targets)
     task, _, _, notes = table_task(_table(layout, _features(rows.frame, schema)), arguments)

@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 
 from ...core.advice import advice
-from ..splits import hashes, repeated
+from ..splits import hashes, overlap, sample_hashes
 from .sample_table import SampleTable
 from .splitting import Splitting
 
@@ -38,9 +38,9 @@ def leak_notes(samples: SampleTable, splitting: Splitting, y: np.ndarray, has_va
             yield leak_note("the samples are overlapping windows", "split_by_time")
         if splitting.by_id is None and has_copies(x, y[:own]):
             yield leak_note("many samples are copies of others", "split_by_id")
-    if is_test is None:
-        return
-    yield from repeated(samples.input, y, is_test)
+    if is_test is not None:
+        keys = sample_hashes(samples.input, y)
+        yield from overlap(keys[~is_test], keys[is_test])
 
 
 def leak_note(sign: str, argument: str, value: Any = True) -> str:
@@ -97,7 +97,7 @@ def has_windows(columns: Sequence[Any] | np.ndarray) -> bool:
 
 def has_copies(x: np.ndarray, y: np.ndarray) -> bool:
     """Whether samples repeat more often than their number of possible values explains."""
-    _, first, counts = np.unique(hashes(x, 0) + hashes(y, 1), return_index=True, return_counts=True)
+    _, first, counts = np.unique(sample_hashes(x, y), return_index=True, return_counts=True)
     if (repeated := (counts > 1).mean()) < 0.05 or len(first) < 20:
         return False
     x = x.reshape(len(x), -1)[:, :: 1 + x[0].size // PROBED][first]

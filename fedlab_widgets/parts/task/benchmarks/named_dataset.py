@@ -86,6 +86,10 @@ class NamedDataset(Classification):
     def _has_own_loss(self) -> bool:
         return self.objective is not None and self.objective.value.loss is not None
 
+    def _loss_owner(self, data: Data | None = None) -> Any:
+        """The task whose methods define the loss."""
+        return self._scorer(data) if self._has_own_loss else super()
+
     @property
     def by_cross_entropy(self) -> bool:
         if self.kind != "classification" or type(self).loss is not NamedDataset.loss:  # a subclass may have its own
@@ -98,7 +102,7 @@ class NamedDataset(Classification):
 
     @property
     def output_spec(self) -> OutputSpec:
-        return self._scorer().output_spec if self._has_own_loss else super().output_spec
+        return self._loss_owner().output_spec
 
     @property
     def _own_loss_name(self) -> str:
@@ -108,31 +112,23 @@ class NamedDataset(Classification):
         return self._scorer().loss_weights(single_logit) if self._has_own_loss else None
 
     def loss(self, outputs: Tensor, y: Tensor) -> Tensor:
-        return self._scorer().loss(outputs, y) if self._has_own_loss else super().loss(outputs, y)
+        return self._loss_owner().loss(outputs, y)
 
     def batch_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
-        if self._has_own_loss:
-            return self._scorer(data).batch_loss(outputs, y, data)
-        return super().batch_loss(outputs, y, data)
+        return self._loss_owner(data).batch_loss(outputs, y, data)
 
     def summed_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
-        if self._has_own_loss:
-            return self._scorer(data).summed_loss(outputs, y, data)
-        return super().summed_loss(outputs, y, data)
+        return self._loss_owner(data).summed_loss(outputs, y, data)
 
     @property
     def _averaging_weights(self) -> Tensor | None:
         return self._scorer()._averaging_weights if self._has_own_loss else None
 
     def additive_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
-        if self._has_own_loss:
-            return self._scorer(data).additive_loss(outputs, y, data)
-        return super().additive_loss(outputs, y, data)
+        return self._loss_owner(data).additive_loss(outputs, y, data)
 
     def check_outputs(self, outputs: Any, y: Tensor, data: Data) -> None:
-        if self._has_own_loss:
-            return self._scorer(data).check_outputs(outputs, y, data)
-        return super().check_outputs(outputs, y, data)
+        return self._loss_owner(data).check_outputs(outputs, y, data)
 
     def scoring(self, data: Data) -> tuple[Metric, ...]:
         if self.metrics:
