@@ -34,7 +34,32 @@ def copy_module(module: nn.Module, tensors: Mapping[str, Tensor] | None = None,
     Returns:
         The copy. Tied weights stay tied.
     """
-    tensors, memo = tensors or {}, dict[int, Any]()
+    layers = {id(layer): layer for layer in module.modules()}
+    attributes = [value for layer in layers.values() for value in _attributes(layer)]
+    memo = _copied_tensors(module, tensors or {}, share_frozen)
+    for value in attributes:
+        if isinstance(value, Tensor) and not value.is_leaf:   # left by pruning, weight_norm or a forward hook
+            memo.setdefault(id(value), value.detach().clone())
+    for value in (value for layer in layers.values() for value in vars(layer).values()):
+        if type(value) in (OrderedDict, set) and not value:   # a dozen tables of hooks, on which deepcopy is slow
+            memo[id(value)] = type(value)()
+    copy = deepcopy(module, memo)
+    copies = dict(zip(layers, copy.modules(), strict=True))
+    _rebind_closures(attributes, copies)
+    for original, layer in zip(layers.values(), copies.values(), strict=True):
+        if hasattr(layer, "__deepcopy__"):   # as in TorchScript, it may have ignored the memo
+            for name, held in (*original._parameters.items(), *original._buffers.items()):
+                if held is not None:
+                    setattr(layer, name, memo[id(held)])
+        # cuDNN needs the weights in one block. Those that are shared with the original are in one already.
+        if isinstance(layer, nn.RNNBase) and not {*layer.parameters()} <= {*module.parameters()}:
+            layer.flatten_parameters()
+    return copy
+
+
+def _copied_tensors(module: nn.Module, tensors: Mapping[str, Tensor], share_frozen: bool) -> dict[int, Any]:
+    """What a copy has in place of each parameter and buffer, by the `id` of the original."""
+    memo: dict[int, Any] = {}
     originals: dict[str, Any] = dict([*module.named_parameters(), *module.named_buffers()])
     parameters = {id(weight) for weight in module.parameters()}
     for name, tensor in originals.items():
@@ -47,30 +72,16 @@ def copy_module(module: nn.Module, tensors: Mapping[str, Tensor] | None = None,
             memo[id(tensor)] = tensor
         else:
             memo[id(tensor)] = _parameter(tensors[name] if name in tensors else tensor.detach().clone(), tensor)
-    layers = {id(layer): layer for layer in module.modules()}
-    closures: dict[int, FunctionType] = {}
-    for value in (value for layer in layers.values() for value in _attributes(layer)):
-        if isinstance(value, Tensor) and not value.is_leaf:   # left by pruning, weight_norm or a forward hook
-            memo.setdefault(id(value), value.detach().clone())
-        elif isinstance(value, FunctionType) and value.__closure__:
-            closures[id(value)] = value
-    for value in (value for layer in layers.values() for value in vars(layer).values()):
-        if type(value) in (OrderedDict, set) and not value:   # a dozen tables of hooks, on which deepcopy is slow
-            memo[id(value)] = type(value)()
-    copy = deepcopy(module, memo)
-    copies = dict(zip(layers, copy.modules(), strict=True))
-    rebound = {key: _with_own_cells(function, copies) for key, function in closures.items()}
-    for original, layer in zip(layers.values(), copies.values(), strict=True):
-        if rebound and layer is not original:   # deepcopy shares functions, whatever the memo says
+    return memo
+
+
+def _rebind_closures(attributes: list[Any], copies: Mapping[int, nn.Module]) -> None:
+    """Give the copied layers their own closures, since deepcopy shares functions whatever the memo says."""
+    rebound = {id(value): _with_own_cells(value, copies) for value in attributes
+               if isinstance(value, FunctionType) and value.__closure__}
+    for original_id, layer in copies.items():
+        if rebound and id(layer) != original_id:
             _replace_attributes(layer, rebound)
-        if hasattr(layer, "__deepcopy__"):   # as in TorchScript, it may have ignored the memo
-            for name, held in (*original._parameters.items(), *original._buffers.items()):
-                if held is not None:
-                    setattr(layer, name, memo[id(held)])
-        # cuDNN needs the weights in one block. Those that are shared with the original are in one already.
-        if isinstance(layer, nn.RNNBase) and not parameters.issuperset(map(id, layer.parameters())):
-            layer.flatten_parameters()
-    return copy
 
 
 def own_copy(module: nn.Module) -> nn.Module:
