@@ -34,9 +34,9 @@ TRAINING = ("task", "net", "distribute", "fairness", "local", "personalise", "co
 A_ROUND = 1e-12   # what two ways of summing may differ by, a round
 
 
-def whole(plan: Plan, executor=None, state: RunState | None = None) -> tuple[list[Event], list[RunState | None]]:
+def whole(plan: Plan, state: RunState | None = None) -> tuple[list[Event], list[RunState | None]]:
     """All events of a run, each with the state beside it."""
-    executor = (executor or Stacked()).settled(plan.world)
+    executor = Stacked().settled(plan.world)
     with one_thread():
         pairs = list(rounds(plan, state or begin(plan), executor, never))
     return [event for event, _ in pairs], [state for _, state in pairs]

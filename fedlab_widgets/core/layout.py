@@ -102,7 +102,9 @@ class Layout:
     @classmethod
     def of(cls, net: nn.Module, buffers: tuple[str, ...] = ()) -> Layout:
         names, shapes, offsets, at = [], [], [], 0
-        for name, tensor in _trained(net):
+        for name, tensor in net.named_parameters():
+            if not tensor.requires_grad:
+                continue
             names.append(name)
             shapes.append(tensor.shape)
             offsets.append(at)
@@ -210,7 +212,3 @@ def converted_all(values: dict[str, Tensor], like: dict[str, Tensor]) -> dict[st
     copies = {name: torch.empty_like(t) for name, t in values.items() if t.is_cuda and t.dtype == like[name].dtype}
     copy_all([*copies.values()], [values[name] for name in copies])
     return {name: copies[name] if name in copies else converted(t, like[name]) for name, t in values.items()}
-
-
-def _trained(net: nn.Module) -> list[tuple[str, nn.Parameter]]:
-    return [(name, tensor) for name, tensor in net.named_parameters() if tensor.requires_grad]

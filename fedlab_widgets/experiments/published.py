@@ -131,8 +131,7 @@ def _experiment(name: str, validation: float = 0.0, every: int = 1, target: floa
 
 
 def _variant(base: Experiment, name: str, changes: dict[str, Any]) -> Experiment:
-    """`changes` are dotted paths, with two underscores for each dot."""
-    return base.changed(name=f"{base.name}-{name}", **{k.replace("__", "."): v for k, v in changes.items()})
+    return base.changed(name=f"{base.name}-{name}", **changes)
 
 
 def _case(base: Experiment, name: str, published: float, sd: float | None = None, tolerance: float | None = None, *,

@@ -17,7 +17,6 @@ from fedlab_widgets.core.spec.part import built_in_name
 from fedlab_widgets.experiments.editing import edit
 from fedlab_widgets.experiments.methods.algorithm import METHOD_SLOTS, as_method
 from fedlab_widgets.experiments.methods.identity import CHOSEN_SLOTS
-from fedlab_widgets.experiments.methods.named import NAMED
 from fedlab_widgets.experiments.methods.recipes import defining
 from fedlab_widgets.experiments.methods.swap import separate, setting_differences
 from fedlab_widgets.experiments.no_effect import idle_slots
@@ -25,6 +24,7 @@ from fedlab_widgets.experiments.paths import within
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.studies import sweep_methods
 from fedlab_widgets.widgets.state.settings.settings import Settings
+from tests.experiments.methods.named_methods import NAMED
 
 pytestmark = pytest.mark.slow
 

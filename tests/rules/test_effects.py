@@ -11,9 +11,9 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.contracts.runs import whole
 from fedlab_widgets.core.events import Warned
-from fedlab_widgets.experiments.methods.named import NAMED
 from fedlab_widgets.parts.method.base import HOOKS
 from fedlab_widgets.studies.sweep_marks import marks_of
+from tests.experiments.methods.named_methods import NAMED
 
 from ..contracts.test_contracts import SHORT, SUBJECTS
 from .changed_model import check_changed_model

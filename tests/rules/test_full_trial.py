@@ -11,11 +11,11 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.experiments.methods.named import NAMED
 from fedlab_widgets.experiments.methods.swap import separate
 from fedlab_widgets.runs.preparation import ready
 from fedlab_widgets.studies.sweep_grid import Grid
 from fedlab_widgets.studies.sweep_tuning import Search
+from tests.experiments.methods.named_methods import NAMED
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 

@@ -12,11 +12,11 @@ from torch.utils.data import TensorDataset
 import fedlab_widgets as fl
 from fedlab_widgets.engine.build_world import cpu_world
 from fedlab_widgets.engine.plan import prepare
-from fedlab_widgets.experiments.methods.named import NAMED
 from fedlab_widgets.parts.partition.base import nested
 from fedlab_widgets.runs.report.headline_metric import headlines_of, personalises
 from fedlab_widgets.studies.sweep_marks import marks_of
 from fedlab_widgets.studies.sweep_methods import changed
+from tests.experiments.methods.named_methods import NAMED
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 

@@ -64,7 +64,7 @@ class StatisticsNoise:
         return {demand.name: StatisticsNoise(((demand, z),)) for demand, z in self.multipliers}
 
 
-@lru_cache(maxsize=64)
+@lru_cache(maxsize=256)
 def single_release(epsilon: float, delta: float) -> float:
     """The noise multiplier of one Gaussian mechanism that spends epsilon, which is limited to a useful range."""
     from dp_accounting import get_sigma_gaussian

@@ -112,7 +112,8 @@ def with_noise(workloads: tuple[Workload, ...], rounds: int, multiplier: float, 
     """The account for a given noise multiplier. Statistics are noised as if the epsilon of training were the target."""
     once = 0.0
     if demands and multiplier:
-        once = single_release(worst_epsilon(_in_all(workloads, rounds), multiplier, delta), delta)
+        in_all = [(work.rate, work.steps * rounds) for work in workloads]
+        once = single_release(worst_epsilon(in_all, multiplier, delta), delta)
     return SampleAccount({work.size: work for work in workloads}, {work.size: multiplier for work in workloads},
                          StatisticsNoise.sharing(demands, once, once * math.sqrt(rounds)), delta)
 
@@ -140,10 +141,6 @@ def with_target(workloads: tuple[Workload, ...], participations: tuple[int, ...]
         multipliers |= {work.size: z for work in level}
         correction = z / guess
     return replace(account, multipliers=multipliers)
-
-
-def _in_all(workloads: Iterable[Workload], rounds: int) -> list[tuple[float, int]]:
-    return [(work.rate, work.steps * rounds) for work in workloads]
 
 
 def approximate_multiplier(rate: float, steps: float, cost: float) -> float:

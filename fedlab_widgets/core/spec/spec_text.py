@@ -40,11 +40,16 @@ def non_default_fields(spec: Spec) -> Iterator[tuple[str, Any]]:
     values = {name: value for name, value in vars(spec).items() if name in type(spec).model_fields}
     values |= dict.fromkeys(auto_names(spec), AUTO)
     given = {name: value for name, value in values.items() if not _is_default(type(spec), name, value)}
-    for names in spec.alternatives:
-        if any(given.get(name) is not None for name in names):  # naming one clears the others
-            given = {name: value for name, value in given.items() if name not in names or value is not None}
-    yield from given.items()
+    yield from without_cleared(type(spec), given).items()
     yield from (getattr(spec, "__pydantic_extra__", None) or {}).items()  # unset if validation has failed
+
+
+def without_cleared(cls: type[Spec], given: dict[str, Any]) -> dict[str, Any]:
+    """The arguments without the empty alternatives of one that has a value, since naming that clears them."""
+    for names in cls.alternatives:
+        if any(given.get(name) is not None for name in names):
+            given = {name: value for name, value in given.items() if name not in names or value is not None}
+    return given
 
 
 def keyword_texts(cls: type[Spec], values: Mapping[str, Any]) -> list[str]:

@@ -86,13 +86,10 @@ class CountPlan:
         # Validation and test samples are never trained on, so their counts may cost as much as the training does.
         account = self.account(site)
         epsilon = account.epsilon([(int(self.training[site]), e.rounds)], finished=True)
-        once = _single_release(ROOM * epsilon, account.delta)
+        once = single_release(ROOM * epsilon, account.delta)
         return once * math.sqrt(2 if number == e.rounds else 2 * earlier) if earlier else once
 
     def account(self, site: int) -> SampleAccount:
         e = self.experiment
         local: Any = e.local
         return local.account(self.training, e.rounds, demands_of(releases_of(e)), client=site)
-
-
-_single_release = lru_cache(maxsize=256)(single_release)

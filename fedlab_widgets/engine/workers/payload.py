@@ -15,12 +15,12 @@ from typing import Any
 import cloudpickle
 import numpy as np
 import torch
+from numpy.lib.array_utils import byte_bounds
 from torch import Tensor
 
 Packed = list[np.ndarray]
 Place = tuple[int, int, tuple[int, ...], tuple[int, ...], str]   # of an array: buffer, offset, shape, strides, dtype
 BY_SIZE = {1: torch.uint8, 2: torch.int16, 4: torch.int32, 8: torch.int64, 16: torch.complex128}   # NumPy has these
-_bounds = getattr(np.lib, "array_utils", np).byte_bounds   # NumPy 2 has moved it
 
 
 def pack(value: Any, known: Sequence[Any] = (), reduce: Callable[[Any], Any] = lambda _: None) -> Packed:
@@ -70,7 +70,7 @@ def split(value: Any, known: Sequence[Any] = (),
 def _overlapping(arrays: list[np.ndarray]) -> list[dict[int, np.ndarray]]:
     """The arrays by index, grouped where their memory overlaps, in an order that does not depend on addresses."""
     groups, size, end = list[list[int]](), 0, 0
-    for itemsize, (start, stop), i in sorted((a.itemsize, _bounds(a), i) for i, a in enumerate(arrays)):
+    for itemsize, (start, stop), i in sorted((a.itemsize, byte_bounds(a), i) for i, a in enumerate(arrays)):
         if itemsize != size or start >= end:   # items of another size might not be aligned in the buffer
             groups.append([])
             size, end = itemsize, stop
@@ -81,7 +81,7 @@ def _overlapping(arrays: list[np.ndarray]) -> list[dict[int, np.ndarray]]:
 
 def _spans(views: dict[int, np.ndarray]) -> list[tuple[int, int, dict[int, np.ndarray]]]:
     """The address, size and views of the memory to pack: theirs, unless copies are smaller, as for a column."""
-    starts, stops = zip(*map(_bounds, views.values()), strict=True)
+    starts, stops = zip(*map(byte_bounds, views.values()), strict=True)
     if (size := max(stops) - min(starts)) <= sum(view.nbytes for view in views.values()):
         return [(min(starts), size, views)]
     return [span for i, view in views.items() for span in _spans({i: view if len(views) > 1 else view.copy("K")})]

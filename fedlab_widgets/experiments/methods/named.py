@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any, Literal
+from typing import Literal
 
-from ...core.spec import index
 from ...core.spec.plain_version import plain_version
 from ...parts.aggregate.mean import Mean
 from ...parts.correct.contrastive import Contrastive
@@ -328,12 +327,3 @@ class FedBuff(Algorithm):
               "aggregate": Mean(weights="uniform", denominator="expected")}
     size: int = argument(BufferedAsync, "size")
     staleness: float = argument(BufferedAsync, "staleness", 0.5)
-
-
-def __getattr__(name: str) -> Any:
-    """`NAMED`, all named methods, and those that research families define, are imported on demand."""
-    if name == "NAMED":
-        return tuple(entry.load() for entry in index.METHODS.values())
-    if name in index.METHODS:
-        return index.METHODS[name].load()
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -13,7 +13,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.engine import loop
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
-from fedlab_widgets.experiments.methods.named import NAMED
+from tests.experiments.methods.named_methods import NAMED
 
 from . import plain_loops
 from .plain_loops import CLASSES, HIDDEN, INPUTS, ROUNDS, Setting

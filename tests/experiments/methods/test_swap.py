@@ -10,10 +10,10 @@ import torch
 from torch.utils.data import DataLoader, TensorDataset
 
 import fedlab_widgets as fl
-from fedlab_widgets.experiments.methods.named import NAMED
 from fedlab_widgets.experiments.methods.recipes import recipe_changes
 from fedlab_widgets.experiments.methods.swap import separate
 from fedlab_widgets.experiments.recipes import BOOK
+from tests.experiments.methods.named_methods import NAMED
 
 pytestmark = pytest.mark.slow
 
