@@ -6,7 +6,7 @@ than groups; and at given prices every client is a problem of its own, in one nu
 
     unique = max over mu of  sum_z mu a - sum_s max over r of sum_z P(z, s) log(1 - r + r exp(mu))        (nats)
 
-This is the bound of `pid_cone._certificate` at its best guess R. A barrier t P(s) log(r (1 - r)) makes it smooth, and
+This is the bound of `pid_solver._certificate` at its best guess R. A barrier t P(s) log(r (1 - r)) makes it smooth, and
 Newton's method takes a whole batch of tables through falling t. There q(yhat = 1 | z, s) = r exp(mu) / (1 - r +
 r exp(mu)) has the pairs of the table, so that bounds from both sides are at hand.
 
@@ -26,7 +26,7 @@ FAR = 60                                   # largest price: exp of it is beyond 
 def unique_two(zy, zs):
     """(unique [B], gap [B]) in bits: min I_Q(Z; Yhat | S) over Q with the pairs zy [B, Z, 2] and zs [B, Z, S].
 
-    As in `pid_cone._cone` unique belongs to a Q that we hold: it is never too small, and too large by `gap` at most.
+    As in `pid_solver._cone` unique belongs to a Q that we hold: it is never too small, and too large by `gap` at most.
     Groups, answers and clients that nobody belongs to change nothing.
 
     >>> unique, gap = unique_two(np.full((1, 3, 2), 1 / 6), np.full((1, 3, 4), 1 / 12))  # predictions tell nothing

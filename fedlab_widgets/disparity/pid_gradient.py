@@ -8,7 +8,7 @@ along the simplex never sees it. Ours is that of the formula as it stands, for w
 P(z, yhat, s) times its derivative (Euler; the parts are homogeneous of degree one). `projected` takes the mean off.
 
 - Global: log P(z | yhat) / P(z). Local: log P(z | yhat, s) / P(z | s).
-- Unique: write E_Y(t) and E_S(t) for the excesses of `pid_cone._joined`. Unique is the integral of
+- Unique: write E_Y(t) and E_S(t) for the excesses of `pid_solver._joined`. Unique is the integral of
   (E_Y - E_S) / (t (1 - t)) over those t where Yhat leads, E_Y > E_S. One more person with prediction yhat lifts
   E_Y(t) up to t = P(Z=1 | yhat), by 1 - t or by -t, and one more at client s lifts E_S; so the derivative is
   F_z(P(Z=1 | yhat)) - F_z(P(Z=1 | s)), where F_1(p) is the integral of 1 / t over the t up to p where Yhat leads

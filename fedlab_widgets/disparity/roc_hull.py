@@ -5,7 +5,7 @@ share of the group down: the shares of the group, and of everybody else, counted
 Nothing that knows the client only gets above the clients' curve. Where the curve of the prediction does, it lifts the
 hull over both, and what the hull tells beyond the client is the unique disparity: I(Z; hull) - I(Z; S).
 
-Ours, derived in `pid_cone.atoms_binary`, which gets the same number without the hull (on its dual, in batches). Two
+Ours, derived in `pid_solver.atoms_binary`, which gets the same number without the hull (on its dual, in batches). Two
 groups; of more, each against the rest, beside the exact solve.
 """
 
