@@ -27,11 +27,19 @@ class BadInput(ValueError):
 
 
 class DiskProblem(OSError):
-    """A file cannot be written. The message names the location, the cause and the fix."""
+    """A file cannot be written. The message names the location, the cause and the fix.
+
+    Attributes:
+        problem: The message without `kept`, the sentence on what is saved and how to continue.
+    """
+
+    def __init__(self, problem: str, kept: str = "") -> None:
+        super().__init__(f"{problem}. {kept}" if kept else problem)
+        self.problem = problem
 
     @classmethod
     def of(cls, error: OSError, place: Any, way_out: str) -> DiskProblem:
         full = error.errno in (errno.ENOSPC, getattr(errno, "EDQUOT", None))
         cause = "the disk is full" if full else (error.strerror or str(error))
-        return cls(f"{place} cannot be written: {cause}; {way_out}. Completed rounds are saved, and fedlab resume "
-                   "continues from there")
+        return cls(f"{place} cannot be written: {cause}; {way_out}",
+                   "Completed rounds are saved, and fedlab resume continues from there")

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable
+from collections.abc import Hashable, Iterable
 
 from ..core.events import Event, Warned
 from ..core.notes import PrivacyNote
-from ..stored.earlier_notes import with_subject
+from ..core.spec.problem import Problem
 
 PRIVACY_SETTINGS = ("privatise.", "local.delta", "local.epsilon", "local.noise_multiplier", "local.shared_by")
 
@@ -26,7 +25,7 @@ class Notices:
         first: dict[str, Warned] = {}
         for event in events:
             if isinstance(event, Warned):
-                first.setdefault(event.text, with_subject(event))
+                first.setdefault(event.text, event)
         self.all = list(first.values())
 
     @property
@@ -64,13 +63,17 @@ class Notices:
         A guarantee states its caveats itself, and a smaller chunk of clients changes no result.
         """
         relevant = (each for each in self.warnings if each.mark == mark and not (each.caveat or each.chunk))
-        first: dict[str, str] = {}
+        first: dict[Hashable, str] = {}
         for each in relevant:
-            finding = each.problem.text.rstrip(".")
-            first.setdefault(topic(finding), finding)
+            first.setdefault(topic(each.problem), each.problem.text.rstrip("."))
         return list(first.values())
 
 
-def topic(warning: str) -> str:
-    """A warning without its numbers, in which rounds and seeds may differ."""
-    return re.sub(r"\d+([.,] ?\d+)*", "", warning)
+def topic(warning: str) -> Hashable:
+    """What a warning shares with its repetitions, whose figures may differ: its fix and settings, if it has a fix.
+
+    >>> topic(Problem("2 clients are empty", "use fewer")) == topic(Problem("3 clients are empty", "use fewer"))
+    True
+    """
+    problem = Problem.of(warning)
+    return (problem.paths, problem.fix) if problem.fix else warning

@@ -41,6 +41,7 @@ from .session import record
 from .store.external_files import check_unchanged
 from .store.placement import last_settings
 from .store.run_folder import BEST, EVENTS, INITIAL, SNAPSHOT, RunFolder
+from .store.run_writer import OutOfMemory
 
 if TYPE_CHECKING:
     from ..engine.execution.ray_executor import Ray
@@ -257,7 +258,7 @@ def _slices(folder: _Scratch, job: Job, executor: Executor | None, device: str,
                 if due and not isinstance(event, (Stopped, Failed)):
                     yield events, *folder.handed_over(), False
                     events, began = [], time.monotonic()
-        if isinstance(events[-1], Failed) and events[-1].text.startswith("out of memory"):
+        if isinstance(events[-1], Failed) and isinstance(events[-1].text, OutOfMemory):
             raise StaysHere("a worker ran out of memory")
         folder.release([INITIAL, EVENTS, BEST])
     finally:

@@ -631,7 +631,7 @@ class Run(StoredRun, MemberHints):
         """Continue the run and its replicates from the last checkpoint, or extend a finished run.
 
         Rounds recorded after the checkpoint are recomputed, and on the CPU must be bit-identical. If they differ on a
-        GPU, or another version, device or chunk size recorded them, they are kept as they are, with a warning.
+        GPU, or another version, device or chunk size recorded them, they are kept as they are, and the run says so.
 
         Args:
             rounds: A new total number of rounds. A run with a target epsilon cannot be extended past its budget.

@@ -2,8 +2,10 @@
 
 from dataclasses import replace
 
-from ..core.events import Warned
+from ..core.events import Event, Started, Warned
 from ..core.notes import PrivacyNote
+from ..core.version import revision_of
+from .revisions import Change
 
 PRIVACY_NOTES = (
     "the losses, accuracies",
@@ -13,6 +15,13 @@ PRIVACY_NOTES = (
 )
 
 
-def with_subject(notice: Warned) -> Warned:
-    """The event as it would be recorded today."""
-    return replace(notice, note=PrivacyNote.subject) if notice.text.startswith(PRIVACY_NOTES) else notice
+def with_notes(events: list[Event]) -> list[Event]:
+    """A run's events as they would be recorded today."""
+    start = next((event for event in events if isinstance(event, Started)), None)
+    if start is None or Change.RECORDED_NOTES.applies_to(revision_of(start.settings)):
+        return events
+    return [replace(event, note=PrivacyNote.subject) if _is_note(event) else event for event in events]
+
+
+def _is_note(event: Event) -> bool:
+    return isinstance(event, Warned) and event.text.startswith(PRIVACY_NOTES)

@@ -33,6 +33,7 @@ class Change(Enum):
     UNIT_CAVEATS = 9, "no caveat was recorded for persons at several clients, or for sites that split by rank"
     FROZEN_BACKBONES = 9, "pretrained BatchNorm statistics were trained under adapters and privacy too"
     FILE_CAVEAT = 10, "under secret noise, no caveat was recorded if epsilon did not hold for the user's file"
+    RECORDED_NOTES = 10, "notes on privacy were recorded as warnings"
     BOUNDED_MEAN_PRICES = 11, "parity prices did not limit the mean price of a client"
     BULK_DIRECTIONS = 12, "the shared random directions came from another generator"
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import warnings
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from numbers import Integral
@@ -125,8 +125,7 @@ def run_sweep(grid: Grid, search: Search | None, progress: bool | None, read: Re
             with suppress(Exception):   # a part that cannot describe itself must not cost the results
                 announce(untuned, search, grid, found.methods_text())
     except DiskProblem as error:
-        cause = str(error).partition(". Completed rounds")[0]
-        raise DiskProblem(f"{cause}. Finished runs are kept, and the same call resumes the sweep") from None
+        raise DiskProblem(error.problem, "Finished runs are kept, and the same call resumes the sweep") from None
     return found
 
 
@@ -136,7 +135,7 @@ def _trained(grid: Grid, runs: list[tuple[Names, int]], progress: bool | None, r
     for text in grid.reuse.doubts:
         warnings.warn(text, stacklevel=4)
     rows: dict[tuple[Names, int], dict[str, Any]] = {}
-    shown: set[str] = set()
+    shown: set[Hashable] = set()
 
     def add(names: Names, seed: int, run: Run) -> None:
         rows[names, seed] = row = grid.row(names, seed, run, read, store=not tuning)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import json
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Hashable, Iterable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
@@ -126,10 +126,10 @@ class Manifest(BaseModel):
 
     def warnings(self, rows: list[dict[str, Any]]) -> dict[str, tuple[str, ...]]:
         """Each distinct warning of these runs, with the combinations that gave it."""
-        texts, found = dict[str, str](), dict[str, dict[str, None]]()
+        texts, found = dict[Hashable, str](), dict[str, dict[str, None]]()
         for row in rows:
             for text in row.get("warnings", ()):
-                first = texts.setdefault(topic(text), text)
+                first = texts.setdefault(topic(text), str(text))
                 found.setdefault(first, {})[" with ".join(row[axis] for axis in self.axes)] = None
         return {text: tuple(names) for text, names in found.items()}
 

@@ -113,7 +113,7 @@ def _reported(run: Run) -> dict[str, Any]:
 
 
 def _warnings(run: Run) -> list[str]:
-    said = [Note(each.text) if each.note else each.text for each in Notices(run.events).all]
+    said = [Note(each.text) if each.note else each.problem for each in Notices(run.events).all]
     return [*said, *guarantee_notes(run)]
 
 

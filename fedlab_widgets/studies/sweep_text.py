@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from ..core.events import Started
+from ..core.events import Event
 from ..core.text import listed
 from ..experiments.labels import path_label
 from ..parts.fairness.base import PARTIAL
-from ..runs.notices import Notices, topic
+from ..runs.figures.over_rounds import started
+from ..runs.notices import Notices
 from ..runs.report.compound import facts_of
 from ..runs.report.methods_text import _guarded, _setup, _software, with_references
 from ..runs.run import Run
@@ -43,7 +44,7 @@ def sweep_text(sweep: Sweep) -> str:
     opening = (
         f"We ran every {'combination' if len(labels) > 1 else 'choice'} of {choices}: {len(runs):,} runs{unfinished}."
     )
-    paragraph = " ".join([opening, *shared, *_software(runs, _started(runs[0]))])
+    paragraph = " ".join([opening, *shared, *_software(runs, started(runs[0]))])
     text = "\n\n".join(filter(None, (paragraph, *_differences(statements, [*cells], labels), " ".join(sweep.notes))))
     return with_references(text, (its[0].experiment for its in cells.values()))
 
@@ -63,7 +64,7 @@ def _sentences(runs: Sequence[Run]) -> list[str]:
 
 
 def _description(run: Run) -> list[str]:
-    start = _started(run)
+    start = started(run)
     return [*_setup(run, start), *_guarded(run, start)]
 
 
@@ -78,20 +79,15 @@ def _continued(text: str) -> str:
 
 def _warnings(runs: Sequence[Run]) -> Iterator[str]:
     """One sentence for each topic, in the words of the first run that warned of it."""
-    by_run = []
-    for run in runs:
-        notices = Notices(run.events)
-        by_run.append([*notices.findings(), *notices.findings(PARTIAL)])
-    by_topic: dict[str, str] = {}
-    for finding in chain(*by_run):
-        by_topic.setdefault(topic(finding), finding)
-    for finding in by_topic.values():
+    by_run = [_findings(run.events) for run in runs]
+    for finding in _findings(event for run in runs for event in run.events):
         is_same = all(finding in each for each in by_run)
         yield f"{'Each run' if is_same else 'A run'} warned that {finding}."
 
 
-def _started(run: Run) -> Started:
-    return next(event for event in run.events if isinstance(event, Started))
+def _findings(events: Iterable[Event]) -> list[str]:
+    notices = Notices(events)
+    return [*notices.findings(), *notices.findings(PARTIAL)]
 
 
 def _by_cells(sentences: Mapping[Cell, Sequence[str]]) -> dict[tuple[Cell, ...], list[str]]:

@@ -183,13 +183,7 @@ class Search:
         return {path: self.values[path][name] for path, name in self.candidates[trial].items()}
 
     def at_edge(self, trial: Names) -> bool:
-        """Whether a better value may lie outside the grid. Zero is the end of most ranges, so it does not count."""
-        for path, value in self.settings(trial).items():
-            grid = [*self.values[path].values()]
-            is_range = len(grid) > 1 and all(isinstance(each, Real) for each in grid)
-            if is_range and value and value in (min(grid), max(grid)):
-                return True
-        return False
+        return any(is_at_edge(value, self.values[path]) for path, value in self.settings(trial).items())
 
     def _score(self, trials: Grid, row: Mapping[str, Any]) -> float:
         """A run's mean validation metric over the clients that may take part."""
@@ -268,6 +262,13 @@ class Search:
             yield f"{EDGE} marks the edge of the grid."
         if any(cell.privatise is not None or cell.local.protected_unit for cell in self.grid.cells.values()):
             yield NOT_COVERED
+
+
+def is_at_edge(value: Any, candidates: Iterable[Any]) -> bool:
+    """Whether a better value may lie outside the grid. Zero is the end of most ranges, so it does not count."""
+    grid = [*(candidates.values() if isinstance(candidates, Mapping) else candidates)]
+    is_range = len(grid) > 1 and all(isinstance(each, Real) for each in grid)
+    return is_range and bool(value) and value in (min(grid), max(grid))
 
 
 def _first_scored_round(trial: Experiment) -> int:

@@ -66,8 +66,8 @@ def test_other_workers_give_the_same_bits(both, run, workers, facts, same_bits):
 
 @pytest.mark.slow
 def test_a_run_stays_where_it_was_moved(both, run, same_bits):
-    with pytest.warns(UserWarning, match="from round 2 the run continued with chunk 8 instead of 2"):
-        run.resume(chunk=8, stop=until(run.path, 2))
+    moved = run.resume(chunk=8, stop=until(run.path, 2))
+    assert "from round 2 the run continued with chunk 8 instead of 2" in moved.notes[0] and not moved.warnings
     done = run.resume()
     assert used(done, "chunk") == [2, 8, 8] and same_bits(done.path, both[0].path)
     assert done.methods_text().count("continued with chunk 8 instead of 2") == 1
@@ -78,8 +78,8 @@ def test_a_run_that_was_killed_on_a_card_goes_on_without_one(run):
     record = (run.path / "events.jsonl").read_bytes()
     with pytest.raises(fl.BadInput, match="device = 'cuda:99' is not available"):
         run.resume()
-    with pytest.warns(UserWarning, match="device cpu instead of cuda:99.*up to round 1 are kept"):
-        done = run.resume(device="cpu")
+    done = run.resume(device="cpu")
+    assert "device cpu instead of cuda:99" in done.notes[0] and "up to round 1 are kept" in done.notes[0]
     assert list(done.history["round"]) == [1, 2, 3] and used(done, "chunk")[1] < 4000
     assert (run.path / "events.jsonl").read_bytes().startswith(record)
 
@@ -152,7 +152,6 @@ def test_a_spec_runs_again_with_the_rows_that_its_folder_keeps(tmp_path):
 
 
 @pytest.mark.release
-@pytest.mark.filterwarnings("ignore:from round 11 the run continued with")
 def test_other_chunks_and_executors_stay_close_over_ten_rounds(tmp_path):
     whole, half = pair(SPARSE.changed(seed=3, rounds=20, net=fl.MLP(hidden=(64,))), tmp_path, 10)
     for i, how in enumerate([*({"chunk": n} for n in (1, 5, 16)), {"executor": fl.OneByOne()}]):

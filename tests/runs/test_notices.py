@@ -8,6 +8,11 @@ import torch
 from torch import nn
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.events import Started, Warned
+from fedlab_widgets.core.spec.problem import Problem
+from fedlab_widgets.core.version import REVISION
+from fedlab_widgets.runs.notices import Notices
+from fedlab_widgets.stored.earlier_notes import with_notes
 from tests.runs.test_save_page import content
 
 pytestmark = pytest.mark.slow
@@ -41,6 +46,18 @@ def test_every_report_repeats_a_warning_once(tmp_path, changes, is_about_privacy
     assert [report.count(finding) for report in reports] == [1] * len(reports)
     assert not any("choose a delta" in report for report in reports[:4])
     assert (run.warnings[0] in run.privacy_report().warnings) == is_about_privacy
+
+
+def test_warnings_repeat_each_other_by_their_fix_and_not_by_their_words():
+    texts = [Problem(f"{n} clients are empty", "use fewer clients") for n in (2, 3)]
+    texts += ["client 1 has no labels", "client 2 has no labels"]
+    assert Notices(Warned(0, text) for text in texts).findings() == ["2 clients are empty", *texts[2:]]
+
+
+@pytest.mark.parametrize("revision, is_note", [(9, True), (REVISION, False)])
+def test_only_an_earlier_runs_notes_are_known_by_their_words(revision, is_note):
+    start = Started(0, 1, 0.5, 1, 1, [], [], settings={"revision": revision})
+    assert bool(Notices(with_notes([start, Warned(0, "epsilon applies to a client")])).privacy_notes) == is_note
 
 
 def test_statistics_with_one_remedy_share_a_warning(tmp_path):

@@ -332,8 +332,7 @@ def _software(runs, start):
     for run in runs:
         which = f"the run with seed {run.experiment.seed}" if len(runs) > 1 else "the run"
         for before, now in pairwise(event for event in run.events if isinstance(event, Started)):
-            changes = moved(before.settings, now.settings)
-            if changes and not any(listed(changes) in warning for warning in departures(runs[0])):
+            if changes := moved(before.settings, now.settings):
                 yield f"From round {now.round + 1:,}, {which} continued with {listed(changes)}."
 
 

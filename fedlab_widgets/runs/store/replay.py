@@ -8,6 +8,7 @@ from itertools import groupby
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...core.events import Checkpointed, Evaluated, Event, Failed, RoundEnded, Started, Stopped, Warned
+from ...core.notes import Note
 from ...core.text import listed
 from ...core.user_code.user_objects import edited_parts
 from ...engine.completed import Completed
@@ -112,7 +113,7 @@ class Replay:
         last_round = max((event.round for event in self._known if isinstance(event, RoundEnded)), default=0)
         if last_round > checkpoint_round:
             note += f"; the results up to round {last_round} are kept and not checked again"
-        yield note
+        yield Note(note)
 
     def _code_notes(self, checkpoint_round: int) -> Iterator[str]:
         before = last_settings(self._known)

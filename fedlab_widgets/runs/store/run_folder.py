@@ -36,6 +36,7 @@ from ...core.user_code.client_state import BytesTable
 from ...experiments.experiment import SCHEMA, Experiment
 from ...parts.task import array_store, arrays
 from ...stored.earlier_custom_parts import custom_parts_of
+from ...stored.earlier_notes import with_notes
 from . import event_log, snapshot_index
 from .about import About
 from .external_files import EXTERNAL, external_record
@@ -254,10 +255,11 @@ class RunFolder:
         """All recorded events. A torn last line is left out; any other damage raises BadInput with its line."""
         raw = self._log()
         try:
-            return event_log.parse(raw)
+            events = event_log.parse(raw)
         except ValueError as error:
             raise BadInput(f"{self.path / EVENTS} is damaged in {error}; restore it from a copy, or delete that line, "
                            f"those after it and {SNAPSHOT}: fedlab resume computes them again") from None
+        return with_notes(events)
 
     def drop_torn_line(self) -> None:
         """Cut what a killed process left of a line, so that the next event starts on a new one."""

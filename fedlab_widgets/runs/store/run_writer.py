@@ -22,6 +22,10 @@ CHECKPOINT_SECONDS = 2.0  # of work between two checkpoints, at least
 CHECKPOINT_SHARE = 0.1  # of the run's time that checkpoints may take
 
 
+class OutOfMemory(str):
+    """The text of a failure that another process may not have."""
+
+
 class RunWriter:
     """Writes what a run does from its start, or from where it is resumed.
 
@@ -120,7 +124,7 @@ def _failure(round: int, error: Exception) -> Failed:
     if short_of_memory(error):
         cause = str(error).splitlines()[0] if str(error) else "allocation failed"
         fix = "use executor=fl.Stacked(chunk=1, workers=1), a smaller model or batch size, or fewer clients per round"
-        return Failed(round, f"out of memory ({cause}); {fix}")
+        return Failed(round, OutOfMemory(f"out of memory ({cause}); {fix}"))
     if isinstance(error, PlaceLost):
         return Failed(round, str(error))
     message = f"{type(error).__name__}: {error}"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from ...core.spec.part import parts_in
@@ -32,15 +32,16 @@ def planned_departures(setting: Experiment, method: Any, tuned: Experiment) -> I
                 yield f"does more work ({name} = {epochs})"
 
 
-def observed_departures(setting: Experiment, run: Run) -> Iterator[str]:
-    """The same for what only a run shows: what the user's code did, and the privacy that was accounted for."""
-    yield from (mark for mark in Notices(run.events).marks if mark != PARTIAL)
-    spent = guarantee(run)
-    if setting.privatise is None or spent is None:  # without privacy, its epsilon is infinite
+def observed_departures(setting: Experiment, runs: Sequence[Run]) -> Iterator[str]:
+    """The same for what only runs show: what the user's code did, and the privacy that was accounted for."""
+    notices = Notices(event for run in runs for event in run.events)
+    yield from (mark for mark in notices.marks if mark != PARTIAL)
+    if setting.privatise is None:
         return
-    if spent.unit != setting.privatise.protected_unit:
-        yield f"protects each {spent.unit} instead of each {setting.privatise.protected_unit}"
-    if spent.delta is not None and spent.delta > dict(setting.privatise)["delta"]:
-        yield f"has a weaker δ ({spent.delta:g})"
-    for kind in spent.caveat_kinds:
-        yield f"has a caveat on ε ({kind})"
+    for spent in filter(None, map(guarantee, runs)):  # without privacy, a run's epsilon is infinite
+        if spent.unit != setting.privatise.protected_unit:
+            yield f"protects each {spent.unit} instead of each {setting.privatise.protected_unit}"
+        if spent.delta is not None and spent.delta > dict(setting.privatise)["delta"]:
+            yield f"has a weaker δ ({spent.delta:g})"
+        for kind in spent.caveat_kinds:
+            yield f"has a caveat on ε ({kind})"

@@ -20,7 +20,6 @@ from ...experiments.fairness_conflicts import lacks_groups
 from ...experiments.methods.algorithm import Algorithm
 from ...experiments.methods.swap import METHOD
 from ...experiments.paths import has_path
-from ...runs.notices import topic
 from ...runs.run import Run
 from ..run_scores import CONSTANT, run_scores, scored
 from ..sweep import run_sweep
@@ -28,7 +27,7 @@ from ..sweep_grid import Grid, slug
 from ..sweep_methods import changed
 from ..sweep_results import Sweep
 from ..sweep_rows import up_to_date
-from ..sweep_tuning import EDGE
+from ..sweep_tuning import is_at_edge
 from .departures import observed_departures, planned_departures
 from .problems import Challenge, digest
 from .tuning import WorstCaseSearch
@@ -115,18 +114,19 @@ class Entry:
 
     def row(self, challenge: Challenge, sweeps: Mapping[str, Sweep]) -> Row:
         """The row for the results of `trained`."""
-        tuned, marks = {}, dict[str, str]()
+        tuned, marks, at_edge = {}, dict[str, None](), False
         for title, variant in challenge.variants.items():
             first = sweeps[title].data.to_dict("records")[0]
-            chosen = {path: first[path] for path in self.candidates(variant)}
+            candidates = self.candidates(variant)
+            chosen = {path: first[path] for path in candidates}
+            at_edge |= any(is_at_edge(value, candidates[path]) for path, value in chosen.items())
             tuned[title] = {path: _plain(value) for path, value in chosen.items()}
-            marks |= {topic(clause): clause for clause in self._departures(variant, chosen, sweeps[title])}
+            marks |= dict.fromkeys(self._departures(variant, chosen, sweeps[title]))
         constant = math.nan if challenge.personalised else _column(sweeps[""].data, CONSTANT).mean()
         reasons = (reason for each in sweeps.values() for reason in each.data.reason[each.data.status == "failed"])
         return Row(values=_by_seed(challenge, sweeps, scored), final=_by_seed(challenge, sweeps, str), tuned=tuned,
-                   at_edge=any(note.startswith(EDGE) for each in sweeps.values() for note in each.notes),
-                   trials=math.prod(map(len, self.candidates(challenge).values())),
-                   marks=listed([*marks.values()]) if marks else "", constant=_rounded(constant),
+                   at_edge=at_edge, trials=math.prod(map(len, self.candidates(challenge).values())),
+                   marks=listed(marks) if marks else "", constant=_rounded(constant),
                    failure=next(reasons, ""))
 
     def _departures(self, challenge: Challenge, chosen: Mapping[str, Any], results: Sweep) -> Iterator[str]:
@@ -134,8 +134,7 @@ class Entry:
         if results.trials is not None and results.trials.chosen.any():
             e = e.changed(**chosen)
         yield from planned_departures(setting.changed(**self.changes), self.method, up_to_date(e))
-        for folder in results.data.folder:
-            yield from observed_departures(setting, Run(results.path / folder))
+        yield from observed_departures(setting, [Run(results.path / folder) for folder in results.data.folder])
 
 
 def entry_of(value: Any) -> Entry:
