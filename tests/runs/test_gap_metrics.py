@@ -93,6 +93,8 @@ def test_a_sweep_and_a_comparison_have_them_and_any_other_pair(sweep, plain):
     other, rates = "parity_gap(a - d)", plain.groups.selection_rate
     assert sweep.table(other)["mean"][0] == pytest.approx(rates["a"] - rates["d"])
     assert fl.compare([plain], other).data["mean"].iloc[-1] == pytest.approx(rates["a"] - rates["d"])
+    with pytest.raises(KeyError, match=r"reference_group.*fl\.compare"):
+        plain.reported[other]
     assert len(OVERALL.keys() & set(plain.history)) == 3
     for ask in sweep.table, lambda name: fl.compare([plain], name), lambda name: fl.difference(plain, plain, name):
         with pytest.raises(fl.BadInput, match="nobody"):

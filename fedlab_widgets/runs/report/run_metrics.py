@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import accumulate
 from statistics import fmean
-from typing import Any
+from typing import Any, Never
 
 from ...core.data.headline import Headline
 from ...core.data.metrics import direction_of
@@ -206,9 +206,19 @@ def final_values(run: StoredRun) -> dict[str, float]:
     return {name: value for name, value in values.items() if not math.isnan(value)}
 
 
+class Reported(dict[str, Any]):
+    """A run's metrics by name, whose error for a missing gap says where to find it."""
+
+    def __missing__(self, name: str) -> Never:
+        if isinstance(name, str) and stem(name) in OVERALL:
+            raise KeyError(f"{name} is not reported: a run has each group against evaluate.reference_group, if the "
+                           f'gap is defined; for any two groups, use fl.compare([run], "{name}").data')
+        raise KeyError(name)
+
+
 def mean_row(rows: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     """Each number's mean over the seeds that have it. A mean epsilon would not hold for every seed."""
-    found = {}
+    found = Reported()
     for name in dict.fromkeys(name for row in rows for name in row):
         values = [row[name] for row in rows if row.get(name) is not None] or [None]
         if values.count(values[0]) == len(values):
