@@ -16,8 +16,9 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core import client_table, events
+from fedlab_widgets.core.errors import DiskProblem
 from fedlab_widgets.runs.run import resume
-from fedlab_widgets.runs.store import run_folder, run_writer
+from fedlab_widgets.runs.store import run_writer
 
 pytestmark = pytest.mark.slow
 
@@ -113,7 +114,7 @@ def test_a_full_disk(six_rounds, facts, same_bits, tmp_path, tiny_disk, monkeypa
     assert not size(room)
     monkeypatch.setattr(run_writer, "CHECKPOINT_SECONDS", every)
     monkeypatch.setattr(run_writer, "CHECKPOINT_SHARE", 1e9)
-    with pytest.raises(run_folder.DiskProblem, match="cannot be written: the disk is full; free up space"):
+    with pytest.raises(DiskProblem, match="cannot be written: the disk is full; free up space"):
         fl.run(big, out=disk / "run", progress=False)
     run = fl.open_run(disk / "run")
     done = len(run.history)
@@ -121,7 +122,7 @@ def test_a_full_disk(six_rounds, facts, same_bits, tmp_path, tiny_disk, monkeypa
     assert not list((disk / "run").glob("*.part")), "a draft takes the room that events need"
     before = facts(disk / "run")
     shutil.copytree(disk / "run", tmp_path / "elsewhere")
-    with pytest.raises(run_folder.DiskProblem, match="the disk is full"):
+    with pytest.raises(DiskProblem, match="the disk is full"):
         resume(disk / "run", progress=False)
     assert facts(disk / "run") == before
     short = big.changed(rounds=done + 1)   # enough to prove it
@@ -142,7 +143,7 @@ def test_a_full_disk_under_what_clients_remember(six_rounds, facts, same_bits, w
     with pytest.raises(fl.BadInput, match="rounds = 6: the client state .* about 19.4 kB .* 8.19 kB is free"):
         fl.run(six_rounds, out=tmp_path / "run", progress=False)
     assert not size(300) and not (tmp_path / "run").exists()
-    with pytest.raises(run_folder.DiskProblem, match=f"{disk} cannot be written: the disk is full; .* TMPDIR .*resume"):
+    with pytest.raises(DiskProblem, match=f"{disk} cannot be written: the disk is full; .* TMPDIR .*resume"):
         fl.run(six_rounds, out=tmp_path / "run", progress=False, stop=lambda: bool(size(8)))   # somebody else fills it
     run = fl.open_run(tmp_path / "run")
     assert run.status == "incomplete" and len(run.history) == 0
@@ -157,7 +158,7 @@ def test_a_disk_with_no_room_for_a_folder(six_rounds, tiny_disk):
         while file.write(b"x" * 4096) == 4096:
             pass
         file.write(b"x")
-    with pytest.raises(run_folder.DiskProblem, match="the disk is full"):
+    with pytest.raises(DiskProblem, match="the disk is full"):
         fl.run(six_rounds, out=disk / "run", progress=False)
     assert not (disk / "run").exists(), "half a folder could be neither run into nor resumed"
 

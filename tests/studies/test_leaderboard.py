@@ -1,6 +1,7 @@
 """The stored baselines are current, rows are ranked as the seeds allow, and a user's method is treated like them."""
 
 import math
+import warnings
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -178,6 +179,14 @@ class Longer(fl.Method):
 def test_an_entry_that_leaves_the_setting_has_no_rank(problem, method, tune, leaves, small):
     table = fl.leaderboard(problem, method, tune={"local.lr": [0.1]} | tune, seeds=2, workers=1).table()
     assert table["rank"].isna().tolist() == (table.marks != "").tolist() == (table.yours & leaves).tolist()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rates, at_edge", [([0.1], False), ([0.03, 0.1], True), ({"low": 0.03, "high": 0.1}, True)])
+def test_a_row_is_at_the_edge_if_its_sweep_says_so(rates, at_edge, small):
+    with warnings.catch_warnings(action="ignore"):
+        found = fl.leaderboard("skew", {"Mine": fl.FedAvg()}, tune={"local.lr": rates}, seeds=2, workers=1)
+    assert found.rows["Mine"].at_edge == ("†" in found.sweeps["Mine"].summary().caption) == at_edge
 
 
 @pytest.mark.slow

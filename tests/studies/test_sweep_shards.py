@@ -135,7 +135,7 @@ def test_the_same_call_resumes_after_a_full_disk(whole, tmp_path, monkeypatch, n
             raise OSError(errno.ENOSPC, "No space left on device")
         replace(draft, path)
 
-    with monkeypatch.context() as patch, pytest.raises(DiskProblem, match="full"):
+    with monkeypatch.context() as patch, pytest.raises(DiskProblem, match=r"full;[^.]*\. Finished runs are kept"):
         patch.setattr(os, "replace", full)
         sweep(tmp_path)
     kept = files(tmp_path / "FedAvg/seed-0")

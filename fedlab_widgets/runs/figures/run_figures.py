@@ -42,8 +42,6 @@ def figure(run, name: str, x: str = "rounds", round: int | None = None) -> Figur
     of_a_round = name in OF_A_ROUND and name not in run.views   # a method may have a view of that name
     if round is not None and not of_a_round:
         raise BadInput(f"round = {round!r} does not apply to the figure {name}; omit it, or draw rates, round or path")
-    if x not in AXES:
-        raise BadInput(f"x = {x!r} is not a valid axis; choose rounds, MB, seconds or time")
     draw, axes = DRAWERS.get(name, (partial(shown, name=name), ("rounds",)))
     if of_a_round:
         draw = partial(draw, round=round)
@@ -128,7 +126,7 @@ def _intervals(gaps):
     return [((gap.low, row), (gap.high, row)) for row, gap in enumerate(gaps) if gap]
 
 
-def hull(run, x):
+def hull(run, _):
     """What predictions tell of the group beyond what the client tells: two ROC curves and their hull."""
     from ...disparity.roc_hull_figure import hull_data, hull_figure  # which imports this
 
@@ -136,7 +134,7 @@ def hull(run, x):
     return hull_figure(predictions), hull_data(predictions)
 
 
-def gains(run, x):
+def gains(run, _):
     """Each client's accuracy with the model of all and with its own."""
     from .client_gains import gains as drawn  # which imports this
 
@@ -144,7 +142,7 @@ def gains(run, x):
     return found.figure, found.data
 
 
-def remedy(run, x):
+def remedy(run, _):
     """The effect of a fairness mitigation, beside the run without it and what is attainable."""
     from ..report.remedy_effect import effect  # which few runs need
     from .remedy import remedy_chart, remedy_rows

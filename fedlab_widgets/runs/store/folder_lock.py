@@ -146,7 +146,9 @@ def writing_to(place: Path) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise DiskProblem.of(error, place, "check space and permissions, or choose another folder with out=") from None
+        denied = isinstance(error, PermissionError)
+        fix = "check its permissions, close programs that have its files open," if denied else "free up space"
+        raise DiskProblem.of(error, place, f"{fix} or choose another folder with out=") from None
 
 
 def _is_no_lock(file: Path) -> bool:

@@ -24,7 +24,7 @@ from pydantic import ValidationError
 from safetensors import SafetensorError
 
 from ...core import tensor_file
-from ...core.errors import BadInput, DiskProblem
+from ...core.errors import BadInput
 from ...core.events import Event
 from ...core.files import patiently, settle, write_whole
 from ...core.layout import Layout
@@ -40,7 +40,7 @@ from ...stored.earlier_notes import with_notes
 from . import event_log, snapshot_index
 from .about import About
 from .external_files import EXTERNAL, external_record
-from .folder_lock import ABOUT_WRITER, WRITER, locked, new_folder
+from .folder_lock import ABOUT_WRITER, WRITER, locked, new_folder, writing_to
 from .private_folder import GITIGNORE, is_confidential, make_folder, refuse_kept_samples
 from .shared_files import write_once
 
@@ -78,31 +78,31 @@ class RunFolder:
         refuse_kept_samples(experiment)
         make_folder(self.path, is_confidential(experiment))
         if (about := About.of(by)) != About():
-            self._write(ABOUT, [about.to_json().encode()])
+            self.write(ABOUT, [about.to_json().encode()])
         if external := external_record(experiment):
-            self._write(EXTERNAL, [json.dumps(external, indent=2).encode()])
+            self.write(EXTERNAL, [json.dumps(external, indent=2).encode()])
         if isinstance(experiment.task, arrays.Arrays):
             self._record_data(experiment.task, near)
         if schema := type(experiment.task).table_schema(experiment.task):
-            self._write(COLUMNS, [json.dumps(schema, ensure_ascii=False).encode()])
+            self.write(COLUMNS, [json.dumps(schema, ensure_ascii=False).encode()])
         if sources := _sources(experiment):
-            self._write(SOURCES, [json.dumps(sources, indent=2).encode()])
+            self.write(SOURCES, [json.dumps(sources, indent=2).encode()])
         keep_initial_weights(self, experiment, near)
-        self._write(SPEC, [experiment.to_json().encode()])
+        self.write(SPEC, [experiment.to_json().encode()])
 
     def _record_data(self, task: arrays.Arrays, near: Path | None) -> None:
         """Note where the samples were read, and copy them if the user has asked for that."""
         from .data_origin import origin_record  # built-in datasets need none of the readers
 
         if paths := origin_record(task):
-            self._write(ORIGIN, [json.dumps(paths, indent=2).encode()])
+            self.write(ORIGIN, [json.dumps(paths, indent=2).encode()])
         if task.keep_rows and sum(a.nbytes for a in arrays.rows_of(task).values()) <= LARGEST_COPY:
             tensors = {name: torch.from_numpy(a) for name, a in arrays.rows_of(task).items()}
             self.write_tensors(DATA, tensors, _digest(tensors), near)
 
     def write_tensors(self, name: str, tensors: Mapping[str, Stored], digest: str, near: Path | None = None) -> None:
         """Create a file that other runs may have too, as `fill` describes. Raises DiskProblem."""
-        with self._disk_problems():
+        with writing_to(self.path):
             write_once(self.path / name, lambda: tensor_file.pieces(tensors, {"digest": digest}), near or self.path)
 
     @classmethod
@@ -138,7 +138,7 @@ class RunFolder:
             raise BadInput(f"{self.path} is a link to a folder elsewhere; to change that run, open "
                            f"{str(self.path.resolve())!r} itself")
         with ExitStack() as stack:
-            with self._disk_problems():
+            with writing_to(self.path):
                 if not self.path.is_dir():   # filelock would create it
                     raise BadInput(f"{self.path} was moved or deleted; open the run at its new location")
                 stack.enter_context(locked(self.path / name))
@@ -248,7 +248,7 @@ class RunFolder:
 
     def record(self, event: Event) -> None:
         """Append one event. Raises DiskProblem when it cannot be written; the lines before it stay whole."""
-        with self._disk_problems(), self._appending() as file:
+        with writing_to(self.path), self._appending() as file:
             file.write(event_log.line_of(event))
 
     def events(self) -> list[Event]:
@@ -269,14 +269,14 @@ class RunFolder:
             if not raw.startswith(whole):
                 self.write(EVENTS, [whole])
             elif raw != whole:
-                with self._disk_problems(), self._appending() as file:
+                with writing_to(self.path), self._appending() as file:
                     file.truncate(len(whole))   # needs no free space
 
     def _appending(self) -> BinaryIO:
         """The event log, opened for appending. A symbolic or hard link is first replaced by a copy."""
         path = self.path / EVENTS
         if os.path.lexists(path) and (not stat.S_ISREG((found := path.lstat()).st_mode) or found.st_nlink > 1):
-            self._write(EVENTS, [self._log()])
+            write_whole(path, [self._log()])
         return patiently(lambda: path.open("ab"), HELD)
 
     def keep(self, state: RunState, layout: Layout, name: str = SNAPSHOT, optional: bool = False) -> bool:
@@ -287,11 +287,12 @@ class RunFolder:
         tensors = {k: t.cpu() if isinstance(t, torch.Tensor) else t for k, t in flatten(state, lazy=True).items()}
         about = {"schema": str(SCHEMA), "round": str(state.round), "time": repr(state.time), "trips": str(state.trips),
                  "events": str(self._lines()), "digest": _digest(tensors), **snapshot_index.notes(tensors, layout)}
-        with self._disk_problems():
+        with writing_to(self.path):
             try:
                 with self._appending() as file:
                     settle(file)   # events before the state that follows from them
-                patiently(lambda: self._write(name, tensor_file.pieces(tensors, about)), 0 if optional else HELD)
+                patiently(lambda: write_whole(self.path / name, tensor_file.pieces(tensors, about)),
+                          0 if optional else HELD)
             except PermissionError:
                 if optional:
                     return False
@@ -331,8 +332,8 @@ class RunFolder:
 
     def write(self, name: str, content: Iterable[bytes | memoryview]) -> None:
         """Create or replace one of the run's files atomically. Raises DiskProblem."""
-        with self._disk_problems():
-            self._write(name, content)
+        with writing_to(self.path):
+            write_whole(self.path / name, content)
 
     def tensors(self) -> list[dict[str, Any]]:
         """What the snapshot holds; see `snapshot_index.listing`. Raises BadInput."""
@@ -363,9 +364,6 @@ class RunFolder:
     def _log(self) -> bytes:
         return self._read(EVENTS) if (self.path / EVENTS).is_file() else b""
 
-    def _write(self, name: str, content: Iterable[bytes | memoryview]) -> None:
-        write_whole(self.path / name, content)
-
     def _read(self, name: str) -> bytes:
         """Raises BadInput for a file that is not there or may not be read."""
         return self._opened(name, Path.read_bytes)
@@ -380,16 +378,6 @@ class RunFolder:
         except OSError as error:
             raise BadInput(f"{self.path / name} cannot be read ({error.strerror}); check the folder and its "
                            "permissions") from None
-
-    @contextmanager
-    def _disk_problems(self) -> Iterator[None]:
-        """Turn an OSError into a DiskProblem about this folder."""
-        try:
-            yield
-        except OSError as error:
-            denied = isinstance(error, PermissionError)
-            fix = "check its permissions, close programs that have its files open," if denied else "free up space"
-            raise DiskProblem.of(error, self.path, f"{fix} or choose another folder with out=") from None
 
 
 def is_run(names: Iterable[str]) -> bool:
