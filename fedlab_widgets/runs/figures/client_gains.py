@@ -21,30 +21,26 @@ KINDS = (("gain", "blue", "circle", 10, (), 1), ("stay", "soft", "square", 5, ()
          ("lose", "vermillion", "diamond", 10, (5, 3), -1))
 
 
-def gain_table(run, against=None) -> pd.DataFrame:
+def gain_table(run) -> pd.DataFrame:
     """A row a client of the panel with held-out rows, who gains most first: client (its name), n (held-out rows),
     shared and own (accuracy of the model of all, and of its own), rows (how many more of the n its own gets right),
     gain (rows / n).
 
-    run: a Run. against: another Run of the same clients whose models stand for the model of all, as FedAvg's does; it
-    must be given where layers stay at home, since then nothing whole is trained together. Raises BadInput without it
-    there, where a run holds no readings of clients, and where the two runs hold other rows.
+    Raises BadInput where a run has no global model beside personalised ones, or no readings of clients.
     """
-    table = _clients(run)
-    if against is not None:
-        other = _clients(against)
-        same = [c for c in table if c in ("train", "held_out") or c.startswith(("label ", "group "))]
-        if not table[same].equals(other.reindex(columns=same)):
-            raise BadInput(f"against = {against.path} has different clients or client data than {run.path}; pass a run "
-                           "with the same task, partition and seed")
-        shared = other.accuracy
-    elif "shared_accuracy" in table:
-        shared = table.shared_accuracy
-    else:
+    table = run.clients
+    if not PrimaryMetric.of(run.events).is_class_accuracy:
+        raise BadInput("Gains count correctly classified samples, so they need a classification task whose primary "
+                       f"metric is accuracy; compare run.clients[{run.metric!r}] of two runs instead")
+    if "accuracy" not in table:
+        raise BadInput(f"{run.path} has no per-client evaluation; let it finish a round, or reduce evaluate.clients so "
+                       "that the counts are recorded")
+    if "shared_accuracy" not in table:
         at_home = type(run.experiment.distribute).kept is not Distribute.kept
         why = ("no global model, because some layers stay local" if at_home else
                "no personalised models, because all clients use the global model")
-        raise BadInput(f"{run.path} has {why}; pass against=, for example a FedAvg run on the same clients")
+        raise BadInput(f"{run.path} has {why}; compare run.clients.accuracy with that of another run instead")
+    shared = table.shared_accuracy
     names, n = client_names(run), table.held_out
     rows = ((table.accuracy - shared) * n).round()
     found = pd.DataFrame({"client": [names[i] for i in table.index], "n": n, "shared": shared, "own": table.accuracy,
@@ -53,14 +49,14 @@ def gain_table(run, against=None) -> pd.DataFrame:
     return found.sort_values(["gain", "n"], ascending=False, kind="stable").reset_index(drop=True)
 
 
-def gains(run, against=None) -> Figure:
+def gains(run) -> Figure:
     """Each client's accuracy with the model of all (a ring) and with its own, on its own held-out rows; who gains most
     is on top, and beside it stand the rows gained or lost, and how many there are.
 
-    Of more than 40 clients the 20 that gain most and the 20 that lose most. run, against: as in `gain_table`, whose
-    table is the figure's `data`; Raises BadInput as it does. Source: ours.
+    Of more than 40 clients the 20 that gain most and the 20 that lose most. The figure's `data` is the
+    `gain_table`; Raises BadInput as it does. Source: ours.
     """
-    table = gain_table(run, against)
+    table = gain_table(run)
     if not len(table):
         raise BadInput(f"{run.path}: no client has validation samples, so there is nothing to compare; give each "
                        "client at least five samples")
@@ -75,8 +71,7 @@ def gains(run, against=None) -> Figure:
         if count:
             ends.append(Points(mine.own.tolist(), mine.index.tolist(), symbol, size, tips=tips, colour=colour,
                                name=f"personalised: {count} {word}{'s' * (count == 1)}"))
-    rings = Points(shown.shared.tolist(), shown.index.tolist(), size=11, hollow=True,
-                   name="global model" if against is None else f"the model of {against.experiment.name}")
+    rings = Points(shown.shared.tolist(), shown.index.tolist(), size=11, hollow=True, name="global model")
     left, right = max(min(shown.shared.min(), shown.own.min()) - 0.05, -0.03), 1.03
     changes = [Label((right, c.Index), (f"{c.rows:+d}" if c.rows else "±0").replace("-", "−") + f" of {c.n:,}", "start",
                      (8, 0)) for c in shown.itertuples()]
@@ -84,17 +79,6 @@ def gains(run, against=None) -> Figure:
                   Axis.rows(shortened(shown.client, TICK)), [*lines, rings, *ends, *changes],
                   height=19 * len(shown) + 40, right=16 + round(max(text_width(label.text) for label in changes)))
     return Figure("gains", plotly_figure(chart), table)
-
-
-def _clients(run) -> pd.DataFrame:
-    table = run.clients
-    if not PrimaryMetric.of(run.events).is_class_accuracy:
-        raise BadInput("Gains count correctly classified samples, so they need a classification task whose primary "
-                       f"metric is accuracy; compare run.clients[{run.metric!r}] of two runs instead")
-    if "accuracy" not in table:
-        raise BadInput(f"{run.path} has no per-client evaluation; let it finish a round, or reduce evaluate.clients so "
-                       "that the counts are recorded")
-    return table
 
 
 def _words(run, table: pd.DataFrame, shown: int) -> str:
