@@ -25,6 +25,7 @@ from ...disparity.predictions import ATOMS
 from ...disparity.reading import other_pairs, signed
 from ...engine.forecast import size
 from ...engine.privacy.privacy_record import PrivacyRecord
+from ...experiments.labels import capitalised
 from ...parts.fairness.releases import fairness_phrase
 from ...parts.local.private_settings import without_noise
 from ...parts.privatise.correlated_noise import CorrelatedNoise
@@ -143,7 +144,7 @@ def _setup(run, start):
         told = _left_out(e.schedule, clients)
         when = "In each round, apart from any absences," if e.task.at_sites else "In each round"
         chosen = f"{when} {_as_it_samples(e.schedule, clients).phrase()}"
-        whole = told + _capital(start_from) if told else f"{chosen}; {start_from}"
+        whole = told + capitalised(start_from) if told else f"{chosen}; {start_from}"
         yield Compound(whole, [told.rstrip() or f"{chosen}.", *training_facts(e)])
         if _sent(run) and not _only_side_messages(run):
             yield aggregation_sentence(e)
@@ -156,7 +157,7 @@ def _setup(run, start):
                f"step{'s' * (steps != 1)} at a learning rate of {e.evaluate.adapt_lr:g} on {shots} of their training "
                "samples.")
     if e.personalise is not None:
-        yield f"{_capital(e.personalise.phrase())}."
+        yield f"{capitalised(e.personalise.phrase())}."
     done, seeds = len(run.history), [r.experiment.seed for r in (run, *run.replicates)]
     short = "" if run.status == "finished" else f" of the planned {e.rounds:,} (the run {ENDED[run.status]})"
     if why := early_stop(run):
@@ -176,12 +177,12 @@ def _guarded(run, start):
                f"{e.attack.phrase()}") if liars else "none was malicious"
         yield f"Of the {seen:,} {where}, {who}."
     for probe in e.probe:
-        yield f"{_capital(probe.phrase())}."
+        yield f"{capitalised(probe.phrase())}."
     guarantees = guarantees_of(run)
     promise = e.local.own_account or e.local.optimiser_in_force.own_account
     record = PrivacyRecord(run.experiment, run.events)
     if promise and not record.adds_no_noise("local"):
-        yield f"{_capital(promise)}."
+        yield f"{capitalised(promise)}."
     wrong = any(guarantee.warning for guarantee in guarantees)
     for guarantee in guarantees:
         if guarantee.epsilon != math.inf and not wrong:
@@ -196,7 +197,7 @@ def _guarded(run, start):
         return
     spent, used = run.history.epsilon.dropna(), start.settings
     z = used.get("noise_multiplier")
-    yield f"{_capital(e.privatise.phrase())}" + ("." if z is None else f", with a noise multiplier of {z:.4g}.")
+    yield f"{capitalised(e.privatise.phrase())}" + ("." if z is None else f", with a noise multiplier of {z:.4g}.")
     ledger = account(run)
     if len(spent) and ledger is not None and not wrong:
         yield (f"This epsilon is that of {len(run.history):,} rounds (accountant: {ledger.method}), and does not cover "
@@ -205,7 +206,7 @@ def _guarded(run, start):
             yield (f"Each epsilon holds for one run. The runs with {1 + len(run.replicates)} seeds share their "
                    f"clients' data and together have epsilon {together:.3g}.")
         if isinstance(e.privatise, CorrelatedNoise):
-            yield f"{_capital(verify_participation(run))}."
+            yield f"{capitalised(verify_participation(run))}."
     if z == 0:
         yield "No noise was added, so there is no privacy guarantee."
 
@@ -224,18 +225,37 @@ def _results(runs, start):
     if "samples_tested" in last and (counts := run.counts()) is not None:   # a real site may have been absent
         n, clients = int(counts.sum()), int(last.sites_evaluated)
         start = replace(start, test_rows=int(last.samples_tested))
+    yield _samples_used(run.experiment, start, n, clients, own)
+    if (interval := max(each._automatic_interval for each in runs)) > 1:
+        yield f"The model was evaluated after the first round, every {interval:,} rounds, and at the end."
+    yield from _test_result(run, start, ends, own)
+    yield from _further_results(run, PrimaryMetric.of([start]), ends, clients)
+    yield from _disparity(run, start, last, private_of(runs[0]))   # its epsilon covers all evaluations
+    if _sent(run):
+        up, down = size(run.history.bytes_up.sum()), size(run.history.bytes_down.sum())
+        yield (f"Clients uploaded {up} and downloaded {down} in total, over {run.history.trips.iloc[-1]:,.0f} client "
+               "updates.")
+    else:
+        yield "There was no communication."
+
+
+def _samples_used(e, start, n: int, clients: int, own: bool) -> str:
+    """`n` validation samples of so many `clients` were scored, with their `own` models or the global one."""
     honest = "honest " if 0 < sum(c["liar"] for c in start.clients) < clients else ""   # see `evaluation.measure`
     averaged = f", the mean over the {honest}clients’ personalised models" if own else ""
     metric = PrimaryMetric.of([start])
-    units = "persons" if counts_persons(run.experiment) else "samples"
+    units = "persons" if counts_persons(e) else "samples"
     validation = (f"client metrics were computed on the {n:,} validation {units} of "
                   f"{f'{clients:,} clients' if clients > 1 else 'the single client'}{', each with its own model' * own}"
                   if n else "clients had no validation samples")
-    if n and run.experiment.partition.splits_columns:
+    if n and e.partition.splits_columns:
         validation = f"the clients shared {n:,} validation samples"
-    yield f"{metric.title} was measured on the {start.test_rows:,} test {units}{averaged}; {validation}."
-    if (interval := max(each._automatic_interval for each in runs)) > 1:
-        yield f"The model was evaluated after the first round, every {interval:,} rounds, and at the end."
+    return f"{metric.title} was measured on the {start.test_rows:,} test {units}{averaged}; {validation}."
+
+
+def _test_result(run, start, ends, own: bool):
+    """Which model is reported, and its primary metric. `ends` has that model's row of each seed's history."""
+    last, metric = ends[0], PrimaryMetric.of([start])
     when = f"After round {last['round']:.0f}"
     if run.selected_round:
         rounds = listed(f"{end['round']:.0f}" for end in ends)
@@ -255,6 +275,10 @@ def _results(runs, start):
                f"majority-class baseline is {100 * run.majority:.1f}%.")
     elif metric.name in run._reported_row and _known(last, "loss"):
         yield f"{when}, {metric.label} was undefined."
+
+
+def _further_results(run, metric, ends, clients: int):
+    last = ends[0]
     if _known(last, "plugged_in_accuracy"):
         yield ("These results are for the clients' emulator. With the tuned blocks plugged into the owner's full "
                f"model, test accuracy was {_over(ends, 'plugged_in_accuracy', metric)} and the loss "
@@ -269,13 +293,6 @@ def _results(runs, start):
     if len(ends) > 1:
         yield (f"Values with ± are the mean and standard deviation over {len(ends)} seeds; all others are for seed "
                f"{run.experiment.seed}.")
-    yield from _disparity(run, start, last, private_of(runs[0]))   # its epsilon covers all evaluations
-    if _sent(run):
-        up, down = size(run.history.bytes_up.sum()), size(run.history.bytes_down.sum())
-        yield (f"Clients uploaded {up} and downloaded {down} in total, over {run.history.trips.iloc[-1]:,.0f} client "
-               "updates.")
-    else:
-        yield "There was no communication."
 
 
 def _level(accuracy, start) -> str:
@@ -400,7 +417,3 @@ def _over(ends, column, metric) -> str:
 
 def _known(row, name) -> bool:
     return not math.isnan(row.get(name, math.nan))
-
-
-def _capital(text: str) -> str:
-    return text[:1].upper() + text[1:]
