@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 from statistics import fmean, stdev
@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from ..core.errors import BadInput
 from ..drawing.chart import Axis, Band, Chart, Line, Mark, Segments, style
 from ..runs.figures.over_rounds import AXES, positions
-from ..runs.report.differences import names, settings
+from ..runs.report.differences import settings
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.report.run_metrics import (
     TOTALS,
@@ -28,6 +28,7 @@ from ..runs.report.run_metrics import (
     in_order,
     reported_value,
 )
+from ..runs.report.run_names import short_names
 from ..runs.report.selection import Selection
 from ..runs.run import Run
 from ..runs.store.lineage import with_branches
@@ -63,7 +64,7 @@ def compare(runs: Mapping[str, Run] | Iterable[Run], metric: str | None = None, 
         >>> quick, out = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), rounds=1), tempfile.mkdtemp()
         >>> runs = [fl.run(quick.changed(aggregate=rule), f"{out}/{rule}") for rule in ("mean", "median")]
         >>> compare(runs, "loss").data["run"].tolist()
-        ['mean', 'median']
+        ['Mean', 'Median']
     """
     import pandas as pd
 
@@ -116,12 +117,7 @@ class Comparison:
     def overlay(self, name: str, x: str = "rounds",
                 lines: Mapping[str, str] | None = None) -> tuple[Chart, list[dict[str, Any]]]:
         """The chart of one metric, and its numbers. `lines` selects runs by label; absent ones keep their colour."""
-        pair = next((describe(name) for run in self.runs.values() if name not in self.metrics
-                     and derived_gaps(run, name)), None)   # any two groups can be asked for
-        if not (metric := self.metrics.get(name, pair)):
-            raise BadInput(f"metric = {name!r} was not recorded by these runs; choose one of "
-                           f"{', '.join(map(repr, self.metrics))}" if self.metrics else
-                           "None of these runs has finished a round yet.")
+        metric = self._metric(name)
         table, missing = [], []
         marks: list[Mark] = []
         selected: list[str] = []
@@ -130,8 +126,7 @@ class Comparison:
                 missing.append(called)
                 continue
             look = style(self.styles[i] if self.styles else i)
-            spent = self.guarantee(run) if name == "epsilon" else None
-            caveats = {"caveats": ", ".join(spent.caveat_kinds)} if spent and spent.caveats else {}
+            caveats = self._caveats(run) if name == "epsilon" else {}
             best = self._selected(run, name)
             table += [{"run": key, **row, **caveats, **best} for row in rows]
             if best:
@@ -143,25 +138,35 @@ class Comparison:
                 marks.insert(0, Band(at, low, high, colour=look["colour"], opacity=0.15))
             marks.append(Line(at, [metric.factor * m for m in mean], name=called, rank=i, **look,
                               value=metric.format(best.get("selected", mean[-1]))))
-        at = [row[AXES[x][0]] for row in table] or [0]
-        across = Axis.between(min(at) if x == "rounds" else 0, max(at), AXES[x][1], whole=x == "rounds")
-        values = [v for mark in marks for side in ("y", "low", "high") for v in getattr(mark, side, ())]
-        if metric.signed:
-            marks.insert(0, Segments([((across.limits[0], 0), (across.limits[1], 0))], colour="soft"))
-        notes = ["Lines are means over seeds, bands ± one standard deviation."] * any(
-            run.replicates for run in self.runs.values())
+        return _chart(metric, marks, table, x, " ".join(self._notes(metric, selected, missing))), table
+
+    def _metric(self, name: str) -> Metric:
+        if name in self.metrics:
+            return self.metrics[name]
+        if any(derived_gaps(run, name) for run in self.runs.values()):   # any two groups can be asked for
+            return describe(name)
+        raise BadInput(f"metric = {name!r} was not recorded by these runs; choose one of "
+                       f"{', '.join(map(repr, self.metrics))}" if self.metrics else
+                       "None of these runs has finished a round yet.")
+
+    def _notes(self, metric: Metric, selected: list[str], missing: list[str]) -> Iterator[str]:
+        if any(run.replicates for run in self.runs.values()):
+            yield "Lines are means over seeds, bands ± one standard deviation."
         if selected:
-            notes.append(f"The models that were selected on validation samples reach: {'; '.join(selected)}.")
+            yield f"The models that were selected on validation samples reach: {'; '.join(selected)}."
         if metric.about:
-            notes.append(metric.about)
-        if name == "epsilon":   # values of ε compare only for the same mechanism, unit and δ
+            yield metric.about
+        if metric.name == "epsilon":   # values of ε compare only for the same mechanism, unit and δ
             terms = {called: f"per {spent.unit}, δ = {spent.delta:.2g} ({spent.mechanism}){spent.qualification}"
                      for called, run in self.runs.items() if called not in missing and (spent := self.guarantee(run))}
-            notes += ([f"ε is {each}." for each in set(terms.values())] if len(set(terms.values())) == 1 else
-                      [f"{called}: {each}." for called, each in terms.items()])
+            yield from ([f"ε is {each}." for each in set(terms.values())] if len(set(terms.values())) == 1 else
+                        [f"{called}: {each}." for called, each in terms.items()])
         if missing:
-            notes.append(f"{'No finite ε' if name == 'epsilon' else 'Not recorded'}: {'; '.join(missing)}.")
-        return Chart(across, Axis.around(values, metric.title, zero=metric.signed), marks, note=" ".join(notes)), table
+            yield f"{'No finite ε' if metric.name == 'epsilon' else 'Not recorded'}: {'; '.join(missing)}."
+
+    def _caveats(self, run: Run) -> dict[str, str]:
+        spent = self.guarantee(run)
+        return {"caveats": ", ".join(spent.caveat_kinds)} if spent and spent.caveats else {}
 
     def _selected(self, run: Run, name: str) -> dict[str, float]:
         """The column "selected": the mean over the seeds' selected models, if early stopping has selected any."""
@@ -169,6 +174,15 @@ class Comparison:
                   if name not in TOTALS and seed.selected_round]
         defined = [value for value in values if not math.isnan(value)]
         return {"selected": fmean(defined)} if defined else {}
+
+
+def _chart(metric: Metric, marks: list[Mark], table: list[dict[str, Any]], x: str, note: str) -> Chart:
+    at = [row[AXES[x][0]] for row in table] or [0]
+    across = Axis.between(min(at) if x == "rounds" else 0, max(at), AXES[x][1], whole=x == "rounds")
+    values = [v for mark in marks for side in ("y", "low", "high") for v in getattr(mark, side, ())]
+    if metric.signed:
+        marks = [Segments([((across.limits[0], 0), (across.limits[1], 0))], colour="soft"), *marks]
+    return Chart(across, Axis.around(values, metric.title, zero=metric.signed), marks, note=note)
 
 
 def _over_seeds(run: Run, name: str, x: str, curve: Callable[[Run, str], list[float]]) -> list[dict[str, Any]]:
@@ -199,7 +213,7 @@ def _named(runs: Mapping[str, Run] | Iterable[Run]) -> dict[str, Run]:
         raise BadInput(f"runs = {runs!r:.60} must be a list or dictionary of runs, as fl.run and fl.open_run return")
     if isinstance(runs, Mapping):
         return {str(name): run for name, run in runs.items()}
-    by_settings = names([settings(_spec(run)) for run in given])
+    by_settings = short_names([settings(_spec(run)) for run in given])
     called = [run.about.title or with_branches(name, run.events) for run, name in zip(given, by_settings, strict=True)]
     return {f"{name} ({i + 1})" if called.count(name) > 1 else name: run
             for i, (name, run) in enumerate(zip(called, given, strict=True))}

@@ -15,7 +15,7 @@ from fedlab_widgets.core.language import speaking
 from fedlab_widgets.experiments.methods.identity import label_of_parts
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.scenarios import experiments_of
-from fedlab_widgets.runs.report.differences import differing, names, settings
+from fedlab_widgets.runs.report.differences import differing, settings
 from fedlab_widgets.runs.report.run_names import WIDTH, short_names
 from fedlab_widgets.runs.store import run_list
 from fedlab_widgets.runs.store.about import BY, About
@@ -37,16 +37,6 @@ def written(folder, name, by=None, **changes):
 
 
 # --- names ----------------------------------------------------------------------------------------------------------
-
-@pytest.mark.slow
-def test_names_say_what_differs_and_nothing_else():
-    liars = {"attack": fl.SignFlip(malicious=(1, 7))}
-    assert names([spec(**liars), spec(**liars, aggregate=fl.Median())]) == ["mean", "median"]
-    assert names([spec(**liars), spec(**liars, aggregate=fl.Median()), spec()]) == [
-        "mean, 2 malicious clients", "median, 2 malicious clients", "no attack"]
-    assert names([spec(), spec()]) == ["fedavg", "fedavg"]
-    assert names([spec(**{"local.lr": 0.5}), spec(**{"local.lr": 0.05})]) == ["learning rate 0.5", "learning rate 0.05"]
-
 
 def run_names(experiments):
     """As a list of stored runs names them, before it numbers the repeats."""
@@ -111,24 +101,6 @@ def test_short_names_are_distinct_and_fit():
 def test_short_names_of_all_scenarios_and_recipes_are_distinct_and_fit(language):
     every = [*(e for entry in featured() for e in experiments_of(entry)), *(r.experiment for r in BOOK.values())]
     assert_distinct_and_short(every, language)
-
-
-@pytest.mark.slow
-def test_different_runs_have_different_names():
-    every = [spec(**{"aggregate": rule, "attack": attack, "rounds": rounds, "seed": seed})
-             for rule in (fl.Mean(), fl.Median(), fl.Krum()) for rounds in (10, 30) for seed in (0, 1)
-             for attack in (None, fl.SignFlip(malicious=(1,)), fl.SignFlip(malicious=(2,)),
-                            fl.LabelFlip(malicious=0.2))]
-    found = names(every)
-    assert len(set(found)) == len(every) == 48
-    assert found[0] == "mean, no attack, 10 rounds, seed 0"
-
-
-@pytest.mark.slow
-def test_recipes_go_by_their_names():
-    recipes = [settings(json.loads(fl.recipe(name).to_json())) for name in ("fedavg", "scaffold", "krum")]
-    assert names([*recipes, recipes[1] | {"rounds": 5}]) == ["fedavg", "scaffold, 50 rounds", "krum",
-                                                             "scaffold, 5 rounds"]
 
 
 @pytest.mark.slow

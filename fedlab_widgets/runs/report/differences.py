@@ -1,4 +1,4 @@
-"""What runs differ in, read from their specs as plain JSON: names that say it, and a table of settings.
+"""What runs differ in, read from their specs as plain JSON: for their names and a table of settings.
 
 No experiment is made of a spec here: hundreds are read at once, and some name parts that are not defined, or rows that
 are not there.
@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import zlib
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 
@@ -24,12 +24,8 @@ from ...experiments.supplied import SUPPLIED
 
 Settings = Mapping[str, Any]   # dotted path -> a value that JSON knows; of a part its name, and its fields below that
 
-FIRST = ("name", "aggregate", "attack.malicious", "attack.malicious_count", "attack", "privatise", "encode", "local",
-         "partition")   # in a name
 NO_NUMBERS = ("evaluate", "schema", AUTO, CUSTOM_PARTS, *NOTES)   # readings change nothing that is read
 OWN_SETTINGS = {name: fields for (_, name), fields in SUPPLIED.items()}
-CALLED = {"lr": "learning rate", "noise_multiplier": "noise", "lam": "lambda", "privatise": "privacy",
-          "encode": "codec", "net": "model", "task": "data"}
 
 
 class _AutoCount(int):
@@ -118,48 +114,11 @@ def hashable(value: Any) -> Any:
     return value if isinstance(value, (str, int, float, type(None))) else json.dumps(value)   # lists within lists
 
 
-def names(runs: Sequence[Settings], apart: Iterable[str] = ()) -> list[str]:
-    """A key for each run, which programs use: "median, 5 rounds" beside "mean, 9 rounds". See also `run_names`.
-
-    Of the settings that differ a name has those that are not as usual, and those without which it would be another
-    run's name: a mean is told where there is a median and all else is the same. `apart`: settings that are told
-    elsewhere.
-
-    >>> one = {"name": "fedavg", "aggregate": "mean", "attack.malicious": (0, 1), "attack": "sign_flip"}
-    >>> names([one, one | {"aggregate": "median"}, {"name": "fedavg", "aggregate": "mean", "attack.malicious": None}])
-    ['mean, 2 malicious clients', 'median, 2 malicious clients', 'no attack']
-    """
-    paths = [path for path in differing_choices(runs) if path.split(".")[0] not in apart]
-    paths.sort(key=_rank)
-    rows = [tuple(hashable(run.get(path, "")) for path in paths) for run in runs]
-    twins: list[set[str]] = [set() for _ in runs]
-    for i, path in enumerate(paths):
-        inside = path.split(".")[0] if path in (*FIRST, *Experiment.model_fields) else path   # a part with its fields
-        others = [j for j, other in enumerate(paths) if other != inside and not other.startswith(f"{inside}.")]
-        alike: dict[tuple, list[int]] = defaultdict(list)
-        for number, row in enumerate(rows):
-            alike[tuple(row[j] for j in others)].append(number)
-        for some in alike.values():
-            if len({rows[number][i] for number in some}) > 1:
-                for number in some:
-                    twins[number].add(path)
-    said = {path: worded(path, [run[path] for run in runs if path in run]) for path in paths}
-    found = []
-    for run, twin in zip(runs, twins, strict=True):
-        usual = recipe_settings(str(run.get("name")))
-        told = [said[path][hashable(run[path])] for path in paths
-                if path in run and (path in twin or hashable(run[path]) != usual.get(path, ""))
-                and not other_is_given(run, path)]
-        found.append(", ".join(told) or str(run.get("name", "run")))
-    return found
-
-
 def other_is_given(run: Settings, path: str) -> bool:
     """Whether a field is empty for its alternative: "no noise" would be untrue of a run with an epsilon.
 
-    >>> names([{"privatise": "central_dp", "privatise.epsilon": epsilon, "privatise.noise_multiplier": noise}
-    ...        for epsilon, noise in ((3, None), (None, 2))])
-    ['epsilon 3', 'noise 2']
+    >>> other_is_given({"privatise": "central_dp", "privatise.noise_multiplier": None}, "privatise.noise_multiplier")
+    True
     """
     owner, _, field = path.rpartition(".")
     return run[path] is None and any(field in pair for cls in parts_named(run.get(owner, ""))
@@ -180,10 +139,6 @@ def numbered(names: Sequence[Any]) -> list[int]:
     return found
 
 
-def _rank(path: str) -> int:
-    return next((i for i, first in enumerate(FIRST) if path == first or path.startswith(f"{first}.")), len(FIRST))
-
-
 @lru_cache(maxsize=128)
 def recipe_settings(name: str) -> dict[str, Any]:
     """The settings of the recipe of a name, or of the default experiment."""
@@ -192,48 +147,6 @@ def recipe_settings(name: str) -> dict[str, Any]:
     experiment = BOOK[name].experiment if name in BOOK else Experiment()
     usual = {path: hashable(value) for path, value in settings(json.loads(experiment.to_json())).items()}
     return usual | {"name": "fedavg"}
-
-
-def called(path: str) -> str:
-    """What a setting is called in a sentence.
-
-    >>> called("local.lr"), called("partition.alpha")
-    ('learning rate', 'alpha')
-    """
-    last = next(step for step in reversed(path.split(".")) if not step.isdigit())
-    return CALLED.get(last, last.replace("_", " "))
-
-
-def worded(path: str, values: Iterable[Any]) -> dict[Any, str]:
-    """Each value of a setting in a few words that tell it from the others.
-
-    >>> worded("attack.malicious", [(0, 1), 0.2, None])
-    {'[0, 1]': '2 malicious clients', 0.2: '20% malicious clients', None: 'no attack'}
-    """
-    values = {hashable(value): value for value in values}
-    short = {key: _short(path, value) for key, value in values.items()}
-    twice = Counter(short.values())
-    return {key: text if twice[text] == 1 else f"{called(path)} {plain(values[key])}" for key, text in short.items()}
-
-
-def _short(path: str, value: Any) -> str:
-    if path == "attack.malicious":
-        if value is None:
-            return "no attack"
-        if isinstance(value, tuple):
-            return f"{len(value)} malicious client{'s' * (len(value) != 1)}"
-        return f"{100 * value:.3g}% malicious clients"
-    if path == "attack.malicious_count" and value is not None:
-        return f"{value} malicious client{'s' * (value != 1)}"
-    if value is None or value == ():
-        return f"no {called(path)}"
-    if isinstance(value, bool):
-        return called(path) if value else f"not {called(path)}"
-    if path in ("rounds", "partition.clients"):
-        return f"{value:,} {called(path)}"
-    first = value[0] if isinstance(value, tuple) else value
-    named = isinstance(first, str) and ("." not in path or parts_named(first) or isinstance(value, tuple))
-    return plain(value) if named else f"{called(path)} {plain(value)}"
 
 
 def plain(value: Any) -> str:

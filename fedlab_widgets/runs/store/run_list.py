@@ -23,7 +23,7 @@ from ...core.errors import BadInput
 from ...core.events import Event
 from ...experiments.methods.identity import label_of_parts
 from ...stored.migration import migrated
-from ..report.differences import differing, hashable, names, numbered, plain, recipe_settings, settings
+from ..report.differences import differing, hashable, numbered, plain, recipe_settings, settings
 from ..report.primary_metric import PrimaryMetric
 from ..report.run_names import METHOD_PARTS, short_names, with_number
 from .about import About
@@ -250,20 +250,17 @@ def titles(runs: Sequence[Listed], apart: Sequence[str] = (), people: Sequence[s
     """What each run is called, of runs from the newest on: as its person says, as the lab called it, or by what it
     differs in from the others.
 
-    apart: settings that stand beside the name. people: whose each run is, where that does. labels: short names
-    for people to read; otherwise the keys that programs use.
+    apart: settings that stand beside the name. people: whose each run is, where that does. labels: whether
+    the lab's own names count.
     """
-    if labels:
-        by_settings = short_names([run.settings | run.method for run in runs], apart)
-    else:
-        by_settings = names([run.settings for run in runs], apart)
+    by_settings = short_names([run.settings | run.method for run in runs], apart)
     in_lab = [run.about.label if labels and not people else "" for run in runs]
     called = [run.about.title or label or with_branches(name, run.branch_points)
               for run, label, name in zip(runs, in_lab, by_settings, strict=True)]
     beside = [tuple(run.settings.get(path) for path in apart) for run in runs]
     times = numbered([*zip(called, beside, people or called, strict=True)])
     times = [0 if name == label else n for name, label, n in zip(called, in_lab, times, strict=True)]   # never renamed
-    return [with_number(name, n) if labels and name in by_settings else with_number(name, n, sys.maxsize)
+    return [with_number(name, n) if name in by_settings else with_number(name, n, sys.maxsize)
             for name, n in zip(called, times, strict=True)]
 
 
@@ -288,7 +285,7 @@ def list_runs(folder: str | Path = "runs") -> pd.DataFrame:
         >>> for i, rule in enumerate([fl.Mean(), fl.Median()]):
         ...     _ = fl.run(quick.changed(aggregate=rule), out=f"{place}/{i}", progress=False)
         >>> sorted(list_runs(place).name)
-        ['mean', 'median']
+        ['Mean', 'Median']
     """
     import pandas as pd
 
