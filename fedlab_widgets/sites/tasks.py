@@ -105,7 +105,7 @@ def simulated(tables: Mapping[str, SiteTable], schema: Schema) -> arrays.Arrays:
     if ids := [table.ids for table in tables.values() if table.ids is not None]:
         rows["ids"] = np.unique(np.concatenate(ids), return_inverse=True)[1]
     task = arrays.task_of(rows, {"y": schema.labels, "group": schema.groups, "client": (*tables,)}, "simulated sites",
-                          True, groups=schema.groups, **schema.task_fields(), undeclared_scales=tuple(schema.unscaled),
+                          False, groups=schema.groups, **schema.task_fields(), undeclared_scales=tuple(schema.unscaled),
                           made_by="fl.Sites.simulated with the same files and schema")
     arrays.put_schema(task, schema.stored(scales))
     return task
