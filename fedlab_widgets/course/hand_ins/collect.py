@@ -144,7 +144,7 @@ def collect(folder: str | Path, *, depth: int | None = None, texts: str | Path |
         >>> for who, rule in {"Ada": fl.Mean(), "Ben": fl.Median()}.items():
         ...     _ = fl.run(quick.changed(aggregate=rule), out=f"{place}/{who}", by=who, progress=False)
         >>> collect(place).data[["who", "name"]].values.tolist()
-        [['Ada', 'mean'], ['Ben', 'median']]
+        [['Ada', 'Mean'], ['Ben', 'Median']]
     """
     import pandas as pd
 

@@ -38,8 +38,8 @@ def small(rule: Any, count: int) -> str | None:
     """The warning for a round with `count` updates; None if they are enough."""
     if count >= needs(rule):
         return None
-    return (f"{rule._title} with f = {rule.f} requires at least {needs(rule)} client updates, but received {count}; f "
-            f"is reduced to {fits(rule, count)} in this round")
+    return Problem(f"{rule._title} with f = {rule.f} requires at least {needs(rule)} client updates, but received "
+                   f"{count}; f is reduced to {fits(rule, count)} in this round", "lower f, or sample more clients")
 
 
 def lacking(rule: Any, plan: Plan) -> Iterator[Problem]:

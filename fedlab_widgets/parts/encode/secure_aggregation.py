@@ -12,6 +12,7 @@ from torch import Tensor
 
 from ...core.messages import Message, TransferLog, for_sampled
 from ...core.secret_sharing import SIZE
+from ...core.spec.problem import Problem
 from ...core.stages import Point, Stage, StageOrder, Upload
 from ...core.types import Cohort, Payload
 from .secure_protocol import Session, degree, unsigned
@@ -87,8 +88,9 @@ def _unmask(codec: SecureAggregation, uploads: Iterator[Upload], ctx: RoundConte
     if total is None or ctx.world.lacks_noise(cohort.ids):
         return
     if (opened := _session(codec, ctx).opened(total, cohort.ids)) is None:
-        ctx.warn(f"{len(cohort):,} of {cohort.invited:,} clients participated, too few to unmask the sum; secure "
-                 "aggregation reveals nothing, and their updates are discarded; let more clients participate")
+        ctx.warn(Problem(f"{len(cohort):,} of {cohort.invited:,} clients participated, too few to unmask the sum; "
+                         "secure aggregation reveals nothing, and their updates are discarded",
+                         "let more clients participate"))
         return
     like = upload.payload.tensors["type"][:1]
     summed = upload.decode({"sum": opened[None].to(like.device), "type": like})

@@ -1,12 +1,9 @@
 """Attackers given as a count."""
 
-import json
-
 import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.engine.plan import liars
-from fedlab_widgets.runs.report import differences
 
 SETTING = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=10), rounds=1)
 COUNTED = SETTING.changed(attack=fl.SignFlip(malicious_count=3, scale=5))
@@ -47,18 +44,6 @@ def test_only_a_written_integer_one_is_refused(refused):
     attack = fl.SignFlip(malicious=1.0)
     saved = SETTING.changed(attack=attack).changed(**{"attack.scale": 2}).to_json()
     assert fl.Experiment.from_json(saved.replace('"malicious": 1.0', '"malicious": 1')).attack.malicious == 1
-
-
-def test_runs_are_named_by_their_count():
-    for other in (
-        SETTING,
-        COUNTED.changed(**{"attack.malicious": 0.1}),
-        COUNTED.changed(**{"attack.malicious_count": 1}),
-    ):
-        names = differences.names([differences.settings(json.loads(each.to_json())) for each in (COUNTED, other)])
-        assert "3 malicious" in names[0]
-        assert "count" not in names[1]
-        assert "no attack" not in names[0]
 
 
 def test_a_subclass_may_set_either_default():

@@ -1,7 +1,5 @@
 """Models of clients' own: by hand on a model of one weight (two for FedRep), and against plain PyTorch; who gains."""
 
-import math
-
 import numpy as np
 import pytest
 import torch
@@ -14,7 +12,7 @@ from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.net.base import Net
-from fedlab_widgets.runs.figures.client_gains import gain_table, gains
+from fedlab_widgets.runs.figures.client_gains import gains
 from tests.small_recipes import small_recipe
 
 BOTH = torch.tensor([0, 1])
@@ -292,15 +290,13 @@ def test_a_run_that_stopped_goes_on_to_the_same_end(name, tmp_path):
 
 # --- who gains ------------------------------------------------------------------------------------------------------
 
-def test_the_gains_are_rows_of_the_clients(ditto, fedavg):
+def test_the_gains_are_rows_of_the_clients(ditto):
     figure = gains(ditto)
     table = figure.data
     assert list(table.gain) == sorted(table.gain, reverse=True)
     assert table.rows.sum() == pytest.approx(
         ((ditto.clients.accuracy - ditto.clients.shared_accuracy) * ditto.clients.held_out).sum())
     assert table.gain.mean() == pytest.approx(ditto.history.gain_mean.iloc[-1])
-    # The model of all is FedAvg's here, so that holding the run against FedAvg's comes to the same.
-    assert gain_table(ditto, against=fedavg).equals(table)
     names = [t.name for t in figure.figure.data if t.name]
     counted = [int((np.sign(table.rows) == sign).sum()) for sign in (1, 0, -1)]
     assert [int(name.split()[1]) for name in names if name.startswith("personal")] == [n for n in counted if n]
@@ -310,18 +306,10 @@ def test_the_gains_are_rows_of_the_clients(ditto, fedavg):
 
 
 @pytest.mark.slow
-def test_where_there_is_nothing_to_hold_them_against(ditto, fedavg, tmp_path):
+def test_where_there_is_nothing_to_hold_them_against(fedavg, tmp_path):
     with pytest.raises(fl.BadInput, match="no personalised models"):
         gains(fedavg)
     kept = fl.run(small_recipe("fedper").changed(rounds=2, **{"partition.clients": 12}), out=tmp_path / "kept",
                   progress=False)
-    with pytest.raises(fl.BadInput, match="stay local.*against="):
+    with pytest.raises(fl.BadInput, match="stay local.*another run"):
         gains(kept)
-    found = gain_table(kept, against=fedavg).set_index("client")
-    one = kept.clients.index[0]
-    assert found.own[f"client {one}"] == kept.clients.accuracy[one]
-    assert found.shared[f"client {one}"] == fedavg.clients.accuracy[one]
-    other = fl.run(kept.experiment.changed(seed=1), out=tmp_path / "other", progress=False)
-    with pytest.raises(fl.BadInput, match="has different clients"):
-        gains(other, against=fedavg)
-    assert all(map(math.isfinite, found.gain))
