@@ -20,17 +20,7 @@ from ...parts.privatise.noise_tree_view import tree
 from ...parts.server.apply import ServerSGD
 from .linear_bandit import LinearBandit
 from .linear_statistics import LinearStatistics
-from .noise import (
-    Privacy,
-    amplifies_up_to,
-    deviation,
-    guarantee,
-    levels,
-    regulariser,
-    rho,
-    shuffled,
-    symmetric,
-)
+from .noise import Privacy, deviation, guarantee, levels, regulariser, rho, symmetric
 from .rounds import closed, exploration, level, met, released, statistics, users
 from .vector_sum import bits, vector_sum
 
@@ -64,8 +54,8 @@ class LinUCB(Local):
     bit of the round number, plus lambda I. Synchronising after fixed batches reveals nothing about users.
 
     Neighbouring datasets add or remove one user of one silo. sigma follows the published formula without its constants;
-    the run's warnings state the guarantee that actually holds. With privacy, rewards are clipped to `bound` and
-    features to norm 1.
+    the privacy report states the guarantee that actually holds, which with "shuffle" is that of a single silo. With
+    privacy, rewards are clipped to `bound` and features to norm 1.
 
     Raises BadInput for fields out of range, other tasks and models, silos with too few users, and partial
     participation. Source: Zhou and Chowdhury (2024), following its code: silo-level local privacy, amplification by
@@ -123,9 +113,9 @@ class LinUCB(Local):
         users, d = world.rounds * self.batch, world.net.dimension
         return deviation(self.privacy, self.epsilon, self.delta, world.rounds, users, world.clients, d)
 
-    def ridge(self, world, counted: int | None = None) -> float:
-        """Return the regulariser lambda for the noise of `counted` silos; if None, `corrected` decides."""
-        counted = counted or (world.clients if self.corrected else 1)
+    def ridge(self, world) -> float:
+        """Return the regulariser lambda for the noise of all silos if `corrected`, and otherwise of one."""
+        counted = world.clients if self.corrected else 1
         return regulariser(self.sigma(world), world.rounds, world.clients, world.net.dimension, self.alpha, counted)
 
     def messages(self, e: Any) -> Iterator[Message]:
@@ -235,32 +225,10 @@ class LinUCB(Local):
                 f"a user's message is {width} numbers of {min(each)} to {max(each)} bits, sent once for each of its "
                 f"nodes: {total / 1000000.0:.3g} MB from users to the shuffler in the run, in addition to the sums "
                 "in the communication cost")
-            if amplifies_up_to(M, delta) <= 0:
-                yield PrivacyNote(
-                    f"local.privacy = 'shuffle' adds less noise, but with {M} silos no amplification is proven for it")
         else:
             yield PrivacyNote(
                 f"{nodes}, so everything that a silo sends is {spent:.3g}-zCDP for adding or removing one user: "
                 f"epsilon = {rounded(guarantee(spent, delta))} at delta = {delta:g}, against any observer. {said}")
-        if self.privacy == "shuffle":
-            top, node = amplifies_up_to(M, delta), guarantee(spent / kappa, delta)
-            yield PrivacyNote(
-                f"a shuffler among {M} silos: the closed form covers messages of epsilon up to {max(top, 0):.3g}"
-                + (" (none)" if top <= 0 else "") + f", and one message has {node:.3g}; "
-                + ("so no amplification is proven, and the epsilon of a single silo applies" if node > top else
-                f"pure DP reports with that epsilon would be amplified to {shuffled(node, M, delta):.3g} each")
-                + f". If only the sum of all {M} silos were visible, as with secure aggregation, epsilon would be "
-                f"{rounded(guarantee(spent / M, delta))}")
-        yield PrivacyNote(
-            f"the regulariser must outweigh the noise of all {M} silos: lambda = {self.ridge(world, M):.4g}. "
-            "Counting the noise of one silo (our interpretation of the earlier analysis that the paper corrects) "
-            f"gives {self.ridge(world, 1):.4g}")
-        yield PrivacyNote(
-            f"rewards are clipped to {self.bound:g} and features to norm 1, which the guarantee requires")
-        if self.fresh:
-            yield PrivacyNote(
-                "a user's influence on later choices in the same batch and silo is not accounted for, as in the "
-                "paper; with local.fresh = false a user affects only their own terms of the sums")
         yield OUTSIDE
 
     def figures(self, plan, state):

@@ -2,8 +2,8 @@
 
 Features have length 1 at most. A user is in one node of each level of the binary tree at most, in kappa nodes of noise.
 The formulas of the paper come without their constants, in its code too: they fix the scale of noise, and what holds is
-worked out from that scale. Source: Zhou and Chowdhury (2024), as in its code; closed form of the shuffle:
-Feldman et al. (2021); `guarantee` is derived here.
+worked out from that scale. Shuffling is not credited: the bound of Feldman et al. (2021) needs more than
+16 ln(2 / delta) silos. Source: Zhou and Chowdhury (2024), as in its code; `guarantee` is derived here.
 """
 
 from __future__ import annotations
@@ -89,22 +89,3 @@ def guarantee(rho: float, delta: float) -> float:
     from dp_accounting import get_epsilon_gaussian
 
     return float(get_epsilon_gaussian(1 / math.sqrt(2 * rho), delta))
-
-
-def amplifies_up_to(reports: int, delta: float) -> float:
-    """The largest local epsilon that `shuffled` covers: ln(reports / (16 ln(2/delta))); below 0 it covers none."""
-    return math.log(reports / (16 * math.log(2 / delta)))
-
-
-def shuffled(epsilon: float, reports: int, delta: float) -> float:
-    """epsilon of one set of shuffled reports, each epsilon-locally private (pure): the closed form; the same epsilon,
-    which always holds, where the closed form covers nothing.
-
-    >>> round(shuffled(1.0, 10_000, 1e-6), 4), shuffled(1.0, 20, 0.1)
-    (0.214, 1.0)
-    """
-    if epsilon > amplifies_up_to(reports, delta):
-        return epsilon
-    e = math.exp(epsilon)
-    more = 8 * math.sqrt(e * math.log(4 / delta) / reports) + 8 * e / reports
-    return min(epsilon, math.log1p((e - 1) / (e + 1) * more))

@@ -343,10 +343,6 @@ class PartialTraining(fl.HoldsOptimiser):
         if widest < 1 and not self.offset(2):
             yield fl.Problem(f"no client is wider than {widest:g}, so the rest of the global model is never trained",
                              f"use run.submodel({widest:g}), or a rolling window as in the recipe 'fedrolex'")
-        if any(layer.training and getattr(layer, "track_running_stats", False) for layer in world.net.modules()):
-            yield fl.Note(
-                "BatchNorm statistics are recomputed for each width from a pooled sample of the clients' training "
-                "data, which a real deployment would have to query from the clients")
 
     def disclosures(self, sent: Collection[str]) -> Iterator[tuple[str, str]]:
         if "buffers" in sent:

@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
 SEEN = 20   # clients, at most, that a live reading names
-OLD = 5     # mean age of slopes, in rounds, beyond which there is a remark
 
 
 @part
@@ -39,7 +38,7 @@ class AnchorSampling(Local):
     g = v, the mean of all known v_i, and takes `steps` steps `w -= lr g`. Before every step but the first it sets `g +=
     grad(w) - grad(w_previous)`, with both gradients on the same batch. Only miners' updates move the model. Either all
     clients are anchors once in `every` rounds, or each is an anchor with probability `anchors`; in round 1 all are.
-    Clients that drop out change nothing.
+    Clients that drop out change nothing. If anchors are rare, stale gradients can make training diverge.
 
     Miners upload their update and anchors the change of their gradient, so uploads are as large as in FedAvg. Miners
     also download v. Client state: v_i and the round in which it was computed.
@@ -214,12 +213,6 @@ class AnchorSampling(Local):
             yield Problem("local = AnchorSampling alternates between sending gradients and updates, and the error "
                           f"feedback of encode = {encode._title} would mix them", "set encode.feedback to false",
                           "encode.feedback")
-
-    def remarks(self, plan: Plan) -> Iterator[str]:
-        if self.anchors is not None and (age := 1 / (self.anchors * plan.participation.rate)) > OLD:
-            yield Problem(f"with local.anchors = {self.anchors:g}, gradients are {age:.0f} rounds old on average, and "
-                          "stale gradients can make training diverge",
-                          "if so, reduce local.lr, or set local.every = 2 instead of local.anchors")
 
     def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         """Show each client's role in the round and the age of the stored gradients."""

@@ -14,7 +14,7 @@ from ...core.spec.problem import Problem
 from ...core.text import listed
 from ...core.types import Cohort, PartState, RunState, UpdateLayout, View
 from ...core.world import World
-from ...parts.aggregate import byzantine_tolerance, row_math
+from ...parts.aggregate import row_math
 from ...parts.aggregate.base import Aggregate
 
 if TYPE_CHECKING:
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
 
 TANH = Chebyshev.interpolate(np.tanh, 15).convert(kind=Polynomial).coef[1::2].tolist()   # see `agreement`
 NEAR = 1e-6   # of the range of a row: a lead that short may be one of rounding, and is none
-MANY = 50     # clients in a round, beyond which there is a remark
 
 
 @part
@@ -33,7 +32,8 @@ class PcbMerging(Aggregate):
     or a_i with signs. A coordinate's score is `exp(C u_i^2) sum_j tanh(a_i a_j)`. Each client keeps its top fraction
     `keep` of scores, scaled to [0, 1]; the rest are 0. The result is the coordinate-wise, score-weighted mean of the
     clamped updates, or 0 where all scores are 0. Steps are larger than those of a mean, because clients with a zero
-    score do not dilute a coordinate. It takes O(CD log D) time and several copies of the updates.
+    score do not dilute a coordinate. It takes O(CD log D) time and several copies of the updates. It suits few
+    clients per round: with more, it uses fewer parameters of each.
 
     Raises BadInput if clients send more than the update.
 
@@ -84,14 +84,6 @@ class PcbMerging(Aggregate):
                           f"{plan.experiment.local._title} also sends {listed(beside)}",
                           "remove the correction that sends it, or choose aggregate = Mean", "local")
 
-    def remarks(self, plan: Plan) -> Iterator[str]:
-        coming, _ = byzantine_tolerance.coming(plan)
-        if coming > MANY:
-            yield Problem(f"aggregate: {self._title} uses fewer parameters of each client as more clients "
-                          f"participate, and {coming:,.0f} participate per round. On digits it learned faster than "
-                          "the mean with 10 clients, but not with 70",
-                          "sample fewer clients, for example with clients_per_round")
-
     def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         """Plot the fractions of parameters with no, one or several contributing clients."""
         found = state.memory["aggregate"].shared.get("speakers")
@@ -100,10 +92,6 @@ class PcbMerging(Aggregate):
             "Fraction of parameters to which no client, one client or several clients contribute. A single "
             "contributor's change is applied in full, whereas a mean would dilute it.",
             ("no client", "one client", "several"), tuple(found.tolist()))}
-
-    def warning(self, count: int) -> str | None:
-        return ("PCB-Merging received only one update, whose largest changes are used as they "
-                "are") if count == 1 else None
 
     def phrase(self) -> str:
         return (f"the server kept the {100 * self.keep:g}% of each client's parameters that changed most and in "

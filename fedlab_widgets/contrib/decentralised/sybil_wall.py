@@ -120,12 +120,6 @@ class SybilWall(Gossip):
                           f"clients, which needs {size(need)} per round, but only {size(there)} of memory is free",
                           "use fewer clients or a smaller model")
 
-    def remarks(self, plan: Plan) -> Iterator[str]:
-        yield from super().remarks(plan)
-        if self.pass_on and not plan.experiment.encode.lossless:
-            yield (f"sybil_wall forwards whole models as histories, which encode = {plan.experiment.encode._title} "
-                   "does not compress; they will dominate the communication cost")
-
     def views(self, plan: Plan, state: RunState, cohort: Cohort) -> dict[str, View]:
         rows = state.memory["aggregate"].own["trust"].gather(torch.arange(min(plan.world.clients, SHOWN)))
         return super().views(plan, state, cohort) | {"trust": View(

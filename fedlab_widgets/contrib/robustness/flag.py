@@ -1,19 +1,12 @@
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING
-
 import torch
 from pydantic import Field
 from torch import Tensor
 
 from ...core.spec.part import OMIT_DEFAULT, part
-from ...core.spec.problem import Problem
-from ...parts.aggregate import byzantine_tolerance, row_math
+from ...parts.aggregate import row_math
 from ...parts.aggregate.base import Aggregate
-
-if TYPE_CHECKING:
-    from ...engine.plan import Plan
 
 NEAR = 1e-7   # added to what a subspace leaves of a row, so that a row inside it counts much and not for ever
 
@@ -34,7 +27,7 @@ class Flag(Aggregate):
     It tolerates faulty clients with unrelated updates. It has no breakdown point: colluding clients share a direction,
     which the subspace keeps.
 
-    Raises no errors of its own. Warns if half or more of the clients are expected to be malicious.
+    Raises no errors of its own.
 
     Source: Almasi et al. (2024).
     """
@@ -66,12 +59,6 @@ class Flag(Aggregate):
         return None if self.directions is None or self.directions < count else (
             f"{count} updates span at most {count} dimensions, and aggregate.directions = {self.directions} keeps them "
             "all, so this round computes a mean")
-
-    def remarks(self, plan: Plan) -> Iterator[str]:
-        yield from byzantine_tolerance.half(self, plan)
-        if len(plan.liars) > 1:
-            yield Problem("aggregate = Flag gives no guarantee against colluding clients: similar poisoned updates "
-                          "form a direction of their own, which it keeps", "compare with aggregate='median'")
 
     def phrase(self) -> str:
         kept = "dimension ⌊C/2⌋ + 1 for C updates" if self.directions is None else (

@@ -202,9 +202,6 @@ class SeededSteps(Local):
         if has_random_start(e.net):
             yield Problem(f"net = {e.net._title} starts from random weights, from which zeroth-order training "
                           "converges very slowly", "use a pretrained model, or wrap it in net = 'warm_start'")
-        if e.distribute.price(plan.world):
-            yield (f"clients download both the model and the {K:,} coefficients from which it could be rebuilt; with "
-                   "distribute = 'rebuilt' they download only the coefficients")
         came = plan.participation.rate * len(plan.world.eligible)
         along = came * (1 - (1 - 1 / K) ** self.steps)
         if not e.aggregate.folds and along < came / 2:

@@ -69,14 +69,6 @@ def exceeded(rule: Any, plan: Plan) -> Iterator[Problem]:
                   "expected to be malicious", fix, "attack.malicious", changes)
 
 
-def half(rule: Any, plan: Plan) -> Iterator[str]:
-    """The warning if no honest majority is expected."""
-    updates, attackers = coming(plan)
-    if attackers and 2 * attackers >= updates - 1e-9:
-        yield (f"{rule._title} requires an honest majority, but {attackers:g} of {updates:g} clients per round are "
-               "expected to be malicious, so it may fail")
-
-
 def coming(plan: Plan) -> tuple[float, float]:
     """The expected number of updates in a round, and how many of them come from malicious clients."""
     eligible, rate = plan.world.eligible, plan.participation.rate

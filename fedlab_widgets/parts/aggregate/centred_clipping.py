@@ -4,7 +4,7 @@ from pydantic import Field
 from ...core.spec.part import part
 from ...core.types import PartState
 from ..shared_scenarios import defence
-from . import byzantine_tolerance, row_math
+from . import row_math
 from .base import Aggregate
 
 
@@ -16,7 +16,7 @@ class CentredClipping(Aggregate):
     v) min(1, tau / |x_i - v|)` `steps` times, so one client moves v by at most tau / C per step. Requires an honest
     majority. Aggregation weights are ignored. State: v. Memory: two copies of the updates.
 
-    Raises no errors of its own. Warns if half or more of the clients are expected to be malicious.
+    Requires an honest majority. Raises no errors of its own.
 
     Source: Karimireddy et al. (2021). Differs: there clients send momenta. The default radius, the median of the
     distances `|x_i - v|` in each step, is our addition, because update norms are not known in advance.
@@ -46,8 +46,6 @@ class CentredClipping(Aggregate):
             scale = row_math.shrink(lengths, row_math.middle(lengths) if self.tau is None else self.tau)
             move = scale.to(away) @ away / len(away)
         return v + move, PartState(shared={"last": v + move})
-
-    remarks = byzantine_tolerance.half
 
     def phrase(self):
         return ("the server clipped them around the previous aggregate "

@@ -50,9 +50,6 @@ class FoolsGold(Aggregate):
         weight = trust(sent, self.kappa)   # the largest is 1, unless all are 0
         return weight.to(x) / weight.sum().clamp(min=1).to(x) @ x, PartState(own={"sent": sent})
 
-    def warning(self, count):
-        return "FoolsGold received only one update, which is used unchanged" if count == 1 else None
-
     def problems_with_data(self, plan):
         if len(plan.world.eligible) < 2:
             yield Problem("aggregate: fools_gold compares clients, but only one participates", "use at least 2 clients")

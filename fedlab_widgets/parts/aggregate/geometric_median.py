@@ -2,7 +2,7 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ..shared_scenarios import defence
-from . import byzantine_tolerance, row_math
+from . import row_math
 from .base import Aggregate
 
 
@@ -15,7 +15,7 @@ class GeometricMedian(Aggregate):
     the median distance. Iterations use only the C² pairwise distances, so their number hardly affects the cost.
     Requires an honest majority. Memory: C × D values.
 
-    Raises no errors of its own. Warns if half or more of the clients are expected to be malicious.
+    Raises no errors of its own.
 
     Source: Pillutla et al. (2022) (RFA), which stops after three or four steps.
     """
@@ -47,8 +47,6 @@ class GeometricMedian(Aggregate):
     def warning(self, count):
         return ("the geometric median is not robust with fewer than 3 updates, and received "
                 f"{count}") if count < 3 else None
-
-    remarks = byzantine_tolerance.half
 
     def phrase(self):
         return (

@@ -46,7 +46,7 @@ class Gossip(Aggregate):
 
     Unless `variance` is "as mixed", each tensor of m_i with two or more dimensions is then rescaled about its mean to
     the variance `keep Var(x_i) + (1 - keep) mean_j Var(x_j)` ("all"), `mean_j Var(x_j)` ("others") or `Var(x_i)`
-    ("self").
+    ("self"). This preserves the magnitude of a poisoned model instead of diluting it.
 
     Communication is counted once per link, at the sender, even if the receiver is absent. With a learned topology,
     clients request models only from participants. With a fixed topology, the codec encodes the difference from the
@@ -193,11 +193,6 @@ class Gossip(Aggregate):
             if (count := pieces(edges, clients)) > 1:
                 yield Problem(f"aggregate.topology = {self.topology._title} splits {clients} clients into {count} "
                               "disconnected components", "add more links")
-        if e.attack is not None and self.variance != "as mixed":
-            yield Problem("gossip's variance correction preserves the magnitude of a large poisoned update instead of "
-                          "diluting it",
-                          f"set aggregate.variance (currently {self.variance!r}) to 'as mixed', or expect malicious "
-                          "clients to have more influence")
         if e.encode.tag == "fewer entries" and getattr(e.distribute, "begin", "") == "independent":
             yield Note(
                 f"neighbours fill in the coordinates that encode = {e.encode._title} drops from the first models with "

@@ -5,7 +5,6 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from . import byzantine_tolerance
 from .base import Aggregate
 
 
@@ -17,7 +16,7 @@ class MajoritySign(Aggregate):
     for a tie. NaN values do not vote. Requires an honest majority. One bit per coordinate would suffice, but the
     communication cost is that of the chosen codec.
 
-    Raises BadInput if clients send more than the update. Warns if half or more are expected to be malicious.
+    Raises BadInput if clients send more than the update.
 
     Source: Bernstein et al. (2019). Differs: there clients send gradients; with several local steps, this uses the sign
     of the whole update.
@@ -41,8 +40,6 @@ class MajoritySign(Aggregate):
         if any(c.equal_weights for c in e.local.corrections):
             yield Problem("aggregate = MajoritySign takes steps of a fixed size, but local.correct relies on the "
                           "mean of the updates", "remove the correction, or set aggregate to 'mean'", "local.correct")
-
-    remarks = byzantine_tolerance.half
 
     def problems_with_data(self, plan):
         if len(plan.space.blocks) > 1:

@@ -12,11 +12,10 @@ from torch import nn
 from ...core.data.client_data import Data
 from ...core.errors import BadInput
 from ...core.net_kinds import NetKinds, kinds_of, nets_in
-from ...core.notes import Note
 from ...core.spec.part import part, paths_in, slots
 from ...core.spec.problem import Problem
 from ...core.types import Cohort, RunState, View
-from ...core.user_code.user_objects import implements, runs_user_code
+from ...core.user_code.user_objects import implements
 from ..contributions import part_stages
 from .base import Net
 from .logistic import Logistic
@@ -90,10 +89,6 @@ class DifferentNets(Net):
                           "add clients", "net.nets", [{".nets": self.nets[:clients]}])
 
     def remarks(self, plan: Plan) -> Iterator[str]:
-        if plan.architectures and runs_user_code(plan.experiment.local) and plan.experiment.local.holds_setting:
-            yield Note(
-                "each architecture has its own server.model and server.state, and the server's hooks run once for "
-                "each; server.all_replies has the replies of all architectures")
         if not plan.space.width:
             yield Problem("clients with different models train alone here",
                           "to let them learn from each other, choose the method fedmd")

@@ -121,10 +121,6 @@ class HiddenLabels(Wrapper):
                           "declares uses_unlabelled = True, such as fl.PseudoLabel()", "partition",
                           [{".allow_supervised": True}])
 
-    def remarks(self, plan: Plan) -> Iterator[str]:
-        if unused := _unused(plan):
-            yield f"the method trains on the labelled samples alone, and ignores {unused:,} unlabelled ones"
-
     def example(self) -> dict[str, Any]:
         return super().example() | {"local": "fl.pseudo_label"}
 

@@ -14,6 +14,7 @@ class Extrapolation(fl.Server):
 
     step: model [P] + lr * d, with d the aggregated update and lr = max(1, sum_k p_k |u_k|^2 / (2 (|d|^2 + eps))) for
     client updates u_k with aggregation weights p_k. The history has lr as `server_lr`. Nothing more is sent.
+    A malicious client can raise lr even where a robust aggregator rejects its update.
     Raises BadInput for eps out of range, and with central DP or secure aggregation, which hide the norms.
     Source: Jhunjhunwala et al. (2023). Differs: their code multiplies eps by the cohort size, and evaluates the mean of
     the last two models.
@@ -44,11 +45,6 @@ class Extrapolation(fl.Server):
     def step(self, world: fl.World, state: fl.RunState, value: dict[str, Tensor],
              memory: fl.PartState) -> tuple[Tensor, fl.PartState]:
         return state.model + world.sent.put(value["update"]), memory
-
-    def remarks(self, plan: fl.Plan) -> Iterator[str]:
-        if plan.experiment.attack is not None:
-            yield ("server = Extrapolation reads the norms of all updates, so a malicious client can raise the "
-                   "learning rate even where a robust aggregator rejects its update")
 
     def phrase(self) -> str:
         return f"extrapolated along the result (FedExP, Jhunjhunwala et al., 2023; eps = {self.eps:g})"

@@ -1,9 +1,7 @@
 """Private federated linear bandits, by hand: choices, nodes, noise, what it promises, and what the times of messages
 tell."""
 
-import json
 import math
-from pathlib import Path
 
 import pytest
 import torch
@@ -23,8 +21,6 @@ from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.parts.privatise.prefix_sum_noise import sensitivities
 
 from .adaptive_sync import suspects, sync_times
-
-ORACLE = json.loads((Path(__file__).parents[2] / "oracles" / "privacy.json").read_text())
 
 
 def plan(rounds=8, silos=4, precision="float64", task=None, **local):
@@ -135,12 +131,6 @@ def test_what_the_noise_promises_by_hand():
     assert cdf(m / 2 - e / m) - math.exp(e) * cdf(-m / 2 - e / m) == pytest.approx(0.01, rel=1e-3)
 
 
-@pytest.mark.parametrize("row", ORACLE["shuffle_amplification_closed_form"]["rows"])
-def test_amplification_is_the_stored_closed_form(row):
-    args = row["local_epsilon"], row["users"], row["delta"]
-    assert bandit_noise.shuffled(*args) == pytest.approx(row["central_epsilon_closed_form"], rel=1e-9)
-
-
 def test_what_is_known_is_the_sum_over_all_users_met():
     """Without noise: after 6 rounds = nodes of 4 and 2 rounds, the matrix is sqrt(4) I + sum x x^T, whose trace is the
     number of users, since features have length 1: 3 x 2 + 6 x 5 x 4 = 126; and each round says its regret."""
@@ -200,7 +190,6 @@ def test_counting_one_silos_noise_leaves_a_matrix_that_is_no_sum_of_squares():
     assert local.ridge(p.world) / wrong.experiment.local.ridge(p.world) == pytest.approx(20)
     least = [q.experiment.local.figures(q, run(q, 7)[0])["least_eigenvalue"] for q in (p, wrong)]
     assert least[0] > 0 > least[1]
-    assert any("Counting the noise of one silo (our" in note for note in p.notes)
 
 
 @pytest.mark.slow
@@ -229,15 +218,14 @@ def test_times_of_messages_do_not_depend_on_users_here_and_do_elsewhere():
 
 
 def test_what_is_shown_and_said():
-    """After 5 = 101 in binary rounds of 8: the node of rounds 1 to 4 and that of round 5 are in what is known. And a
-    shuffler of 4 silos amplifies nothing: ln(4 / (16 ln 20)) is below 0."""
+    """After 5 = 101 in binary rounds of 8: the node of rounds 1 to 4 and that of round 5 are in what is known."""
     p = plan(privacy="shuffle", epsilon=0.5)
     state, _ = run(p, 5)
     views = p.experiment.local.views(p, state, None)
     assert [v[:3] for v in views["nodes"].values if v[3]] == [(0, 5, 5), (2, 1, 4)]
     mean, least, most = views["regret"].values
     assert least <= mean <= most and mean == pytest.approx(p.experiment.local.figures(p, state)["regret"])
-    assert any("no amplification is proven" in note for note in p.notes)
+    assert any("against any observer" in note for note in p.notes)
 
 
 def test_a_linear_bandit_is_what_it_says():

@@ -152,7 +152,6 @@ class ConvNet(nn.Module):
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:BatchNorm statistics")
 def test_a_users_class_resumes_and_gives_the_sub_model_that_was_evaluated(tmp_path, stopped, same_bits, refused):
     e = experiment(fl.SubModels(widths=WIDTHS, epochs=1), task=toy.images(), net=ConvNet, precision="float32")
     whole = fl.run(e, out=tmp_path / "whole", progress=False)

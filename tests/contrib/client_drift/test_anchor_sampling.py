@@ -103,9 +103,6 @@ def test_neighbours(some, played, refused):
     for fields in ({"aggregate": fl.Median()}, {"encode": fl.TopK(feedback=False)}, {"attack": fl.SignFlip()},
                    {"encode": fl.Quantise(), "local": mixed}):   # these have a meaning
         assert type(played(e(**fields), fl.Stacked())[1][-1][0]).__name__ == "Stopped"
-    # A tenth of eight of ten clients: each is an anchor once in 12.5 rounds.
-    plan, _ = played(e(AnchorSampling(anchors=0.1)), fl.Stacked())
-    assert len(plan.notes) == 1 and "12 rounds old" in plan.notes[0]
 
 
 # --- least squares: every client has a line of its own ----------------------------------------------------------------

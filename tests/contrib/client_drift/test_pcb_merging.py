@@ -76,9 +76,6 @@ def test_neighbours(some, played, refused):
     refused(lambda: played(some(aggregate=PcbMerging(), local=fl.SGD(correct=(fl.NormaliseSteps(),))), fl.Stacked()),
             "path", "correction")
     refused(lambda: some(aggregate=PcbMerging(), privatise=fl.CentralDP()), "PcbMerging", "mean")
-    crowd = {"partition": fl.IID(clients=60), "schedule": fl.Synchronous(), "rounds": 1}
-    plan, _ = played(some(aggregate=PcbMerging(), **crowd), fl.Stacked())
-    assert len(plan.notes) == 1 and "60 participate per round" in plan.notes[0]
 
 
 @pytest.mark.release

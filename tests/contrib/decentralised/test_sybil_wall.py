@@ -152,7 +152,6 @@ def test_a_codec_shortens_models_and_not_records(line):
     plan = line(rows=THREE, distribute=fl.OwnModels(), aggregate=fl.SybilWall(topology=fl.Ring()), encode=fl.Float16())
     [(_, said)] = each_round(plan, 1)
     assert (said[-1].bytes_up, said[-1].bytes_down) == (6 * (2 + 8), 6 * (8 + 12))
-    assert any("encode = Float16 does not compress" in note for note in plan.notes)
 
 
 def test_labels_that_cannot_be_swapped_are_refused(some, refused):

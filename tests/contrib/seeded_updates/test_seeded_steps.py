@@ -257,4 +257,4 @@ def test_parts_that_do_not_go_together_say_so():
         with pytest.raises(fl.BadInput, match=said):
             plan_of(**changes)
     notes = " ".join(plan_of(net=fl.MLP(), aggregate=fl.Median(), distribute=fl.Broadcast()).notes)
-    assert "warm_start" in notes and "'rebuilt'" in notes and "0.47 use any" in notes   # 5 (1 - (1023/1024)^100)
+    assert "warm_start" in notes and "0.47 use any" in notes   # 5 (1 - (1023/1024)^100)

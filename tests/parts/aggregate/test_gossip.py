@@ -209,13 +209,6 @@ def test_gossip_and_noise_at_the_server_do_not_meet(line):
         gossip_line(line, privatise=fl.CentralDP())
 
 
-def test_liars_beside_stretched_variances_are_remarked_on(line):
-    attack = fl.SignFlip(malicious=(0,))
-    notes = gossip_line(line, aggregate=Gossip(topology=Ring(), variance="all"), attack=attack).notes
-    assert any("poisoned update" in note for note in notes)
-    assert not any("poisoned update" in note for note in gossip_line(line, attack=attack).notes)
-
-
 # --- at scale -------------------------------------------------------------------------------------------------------
 
 def at(name, rounds, **changes):

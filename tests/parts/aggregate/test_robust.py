@@ -318,13 +318,11 @@ def test_too_many_attackers_only_warn(line):
         return [note
                 for note in line(SIX, aggregate=rule, attack=attack, **fields).notes if note.startswith(rule._title)]
 
-    two, half = fl.SignFlip(malicious=(0, 3)), fl.SignFlip(malicious=(0, 1, 3))
+    two = fl.SignFlip(malicious=(0, 3))
     assert [note.changes for note in warned(a.Krum(f=1), two)] == [()]   # f = 2 needs 7 updates
     for rule in (a.TrimmedMean, a.NearestNeighbourMixing, fl.MeanAroundMedian):
         assert [note.changes for note in warned(rule(f=1), two)] == [({".f": 2},)]
         assert not warned(rule(f=2), two)
-    for rule in (a.GeometricMedian(), a.CentredClipping(), a.MajoritySign()):
-        assert warned(rule, half) and not warned(rule, two)
     # A client that never participates does not count; one that is sampled in half of the rounds counts half.
     assert not warned(a.TrimmedMean(f=1), two, schedule=fl.Synchronous(clients=(1, 2, 3, 4)))
     assert not warned(a.TrimmedMean(f=1), two, schedule=fl.Synchronous(sampler=fl.PoissonSampler(q=0.5)))

@@ -99,7 +99,7 @@ def test_local_noise_goes_with_any_aggregator_and_only_into_rows(line):
     assert float(state.model[0]) == pytest.approx((0.05 + 0.1) / 2 + 0.2 * float(n.mean()), abs=1e-14)
     assert events[-1].epsilon == plan.ledger.epsilon(1)
     said = " ".join(plan.notes)
-    assert "against the server itself" in said and "2 times the clipping norm" in said and "have no noise" in said
+    assert "2 times the clipping norm" in said and "have no noise" in said
     # A round to which nobody comes sends nothing, and so releases nothing.
     plan = line(privatise=fl.LocalDP(), schedule=fl.Synchronous(dropout=0.999))
     assert "no client participated" in run_round(plan, begin(plan), Stacked(2), never)[1][0].text
