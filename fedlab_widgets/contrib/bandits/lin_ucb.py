@@ -12,7 +12,7 @@ from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.spec.secrecy import secret_noise_field
-from ...core.types import Block, PartState, TrainResult, UpdateLayout, View
+from ...core.types import PartState, TrainResult, View
 from ...parts.fairness.base import sends_statistics
 from ...parts.local.base import Local
 from ...parts.privatise.clipping import OUTSIDE
@@ -120,9 +120,6 @@ class LinUCB(Local):
 
     def messages(self, e: Any) -> Iterator[Message]:
         yield Message("update", content="sums of the users' features and rewards")
-
-    def gives(self, world):
-        return UpdateLayout((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
 
     def init(self, world):
         empty = torch.zeros(levels(world.rounds), world.sent.width, dtype=world.dtype, device=world.device)

@@ -66,9 +66,6 @@ class AnchorSampling(Local):
         None, ge=1, le=1_000_000,
         description="batch size of an anchor's gradient; if empty, all of the client's samples")
 
-    def gives(self, world: World) -> UpdateLayout:
-        return UpdateLayout((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
-
     def meant(self, world: World) -> UpdateLayout:
         update, = self.gives(world).blocks
         return UpdateLayout((update, replace(update, name="change of slope"), Block("miners", 1, weighted=True),

@@ -64,7 +64,6 @@ class SybilWall(Gossip):
     """
 
     label = "SybilWall"
-    tag = "without a server"
     only_with = {"decay": ("pass_on", True)}
     heeds_lengths: ClassVar = True
     by_client: ClassVar = True

@@ -32,7 +32,7 @@ from ...core.types import (
     payload_bytes,
 )
 from ...core.world import World
-from ...parts.correct.base import ExtraLoss
+from ...parts.correct.base import Correct
 from ...parts.local.sgd import SGD
 from .base import Distillation, beyond_epsilon
 from .cuts import before, cuts, pooled, standardised
@@ -46,7 +46,7 @@ HIDDEN = 64   # units of the server's head
 REPLY = "server reply"
 
 
-class Taught(ExtraLoss):
+class Taught(Correct):
     """Pull the first `depth` hidden layers, read through the fixed matrix "exit" [F, K], to give the answers "reply"
     [C, n, K] to rows "x" [C, n, ...], each of which counts "share" [C, n].
 

@@ -12,7 +12,7 @@ from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import PartState
 from ...core.world import World
-from ...parts.correct.base import ExtraLoss
+from ...parts.correct.base import Correct
 from ...parts.correct.contrastive import features
 from .voted_labels import held, target_samples, unfit_target
 
@@ -24,7 +24,7 @@ KERNELS = 5
 
 
 @part
-class MatchFeatures(ExtraLoss):
+class MatchFeatures(Correct):
     """Match the distribution of a client's features to that of the server's unlabelled samples (FedKA).
 
     Adds `mu MMD^2` to each batch's loss: the squared maximum mean discrepancy between the features [C, B, F] (the input

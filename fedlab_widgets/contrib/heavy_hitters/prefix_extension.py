@@ -167,7 +167,7 @@ class PrefixExtension(Local):
         keys = seeds.fold(world.private_keys("reports", 0, cohort.ids)[:, None], user)
         return numbers(x.flatten(2)), there.to(world.device), keys
 
-    def answers(self, world, cohort, found: Candidates, tamper, asked: Tensor | None = None, begin: Tensor | int = 0,
+    def answers(self, world, cohort, found: Candidates, tamper, asked: Tensor, begin: Tensor | int = 0,
                 end: int | None = None) -> tuple[Tensor, Tensor, Tensor]:
         """Estimate the candidates' counts among all users of each party from this round's reports.
 
@@ -178,7 +178,6 @@ class PrefixExtension(Local):
             who match no candidate.
         """
         bits, most, eps = world.net.bits.shape[-1], found.prefix.shape[1], self.epsilon
-        asked = found.prefix >= 0 if asked is None else asked
         items, there, keys = (values[:, :end] for values in self.reporters(world, cohort, tamper))
         there = there & (torch.arange(there.shape[1], device=there.device) >= begin)
         d, n = asked.sum(1) + 1, there.sum(1)   # one more: none of these
@@ -202,8 +201,7 @@ class PrefixExtension(Local):
         asked, validators = found.prefix >= 0, torch.zeros_like(found.count)[:, None]
         for i, client in enumerate(cohort.ids.tolist() if cohort.inputs else ()):
             asked[i], validators[i] = cohort.inputs[client]
-        pruning = (asked, validators) if cohort.inputs else ()   # a subclass may override `answers` without them
-        estimate, variance, unlisted = self.answers(world, cohort, found, tamper, *pruning)
+        estimate, variance, unlisted = self.answers(world, cohort, found, tamper, asked, validators)
         about, sent = variance[:, None] * torch.tensor([1, 0, 0], device=start.device), torch.zeros_like(found.prefix)
         own = mine.own | {"asked": asked.sum(1, keepdim=True)}
         if not self.common(round):

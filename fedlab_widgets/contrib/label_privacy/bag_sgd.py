@@ -14,7 +14,7 @@ from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.spec.secrecy import secret_noise_field
-from ...core.types import Block, Cohort, Interrupted, PartState, RunState, Stop, Tamper, TrainResult, UpdateLayout
+from ...core.types import Cohort, Interrupted, PartState, RunState, Stop, Tamper, TrainResult
 from ...core.world import World
 from ...parts.fairness.base import sends_statistics
 from ...parts.local.base import POLL, Local
@@ -78,9 +78,6 @@ class BagSGD(Local):
         if not world.has_secret_noise:
             return PartState()
         return PartState(shared={"key": world.private_keys("labels in bags", 0, 0).to(world.device)})
-
-    def gives(self, world: World) -> UpdateLayout:
-        return UpdateLayout((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
 
     def steps_of(self, sizes: Tensor, largest: int) -> Tensor:
         return (sizes // self.bag + self.batch - 1) // self.batch * self.epochs

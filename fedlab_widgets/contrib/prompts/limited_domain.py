@@ -18,7 +18,7 @@ from ...core.spec.problem import Problem
 from ...core.types import Cohort, Kind, PartState, RunState, View
 from ...core.world import World
 from ...parts.privatise.base import Privatise
-from ...parts.privatise.clipping import OUTSIDE
+from ...parts.privatise.clipping import OUTSIDE, weak_settings
 from .text_prompt import TextPrompt
 from .token_vote import TokenVote
 from .vote_ledger import VoteLedger
@@ -109,10 +109,7 @@ class LimitedDomain(Privatise):
         if expected < 2 * _margin(ledger):
             yield Problem(f"a token needs about {_margin(ledger):,.0f} votes, but a round has about {expected:,.0f}: "
                           "many votes will have no winner", "sample more clients, or raise privatise.vote_epsilon")
-        if self.delta * clients >= 1:
-            yield Problem(f"privatise.delta = {self.delta:.3g} is not below 1 / {clients:,} clients: a mechanism that "
-                          "publishes one client's data could satisfy it", f"choose a delta below {1 / clients:.2g}",
-                          "privatise.delta")
+        yield from weak_settings(ledger, clients)
         yield PrivacyNote(f"{OUTSIDE}, nor the vote counts")
 
     def remarks(self, plan: Any) -> Iterator[str]:

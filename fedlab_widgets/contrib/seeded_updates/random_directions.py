@@ -34,10 +34,7 @@ def normals(keys: Tensor, columns: Coordinates | Layout, dtype: torch.dtype = to
     """Directions z [.., P] of keys [..]: normal (mean 0, variance 1) in the chosen columns (of a layout: in all real
     ones), zero in padding and wherever nothing travels."""
     columns = columns.real if isinstance(columns, Layout) else columns
-    return _placed(bulk.normals(keys, columns.width, dtype), columns)
-
-
-def _placed(values: Tensor, columns: Coordinates) -> Tensor:
+    values = bulk.normals(keys, columns.width, dtype)
     return values if columns.width == columns.total else columns.put(values)
 
 

@@ -12,6 +12,7 @@ from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import VALUES
 from ...parts.encode.base import Encode
+from ...parts.no_effect import no_saving
 
 TILE = 1 << 20   # numbers of directions drawn at once
 
@@ -49,9 +50,7 @@ class SeededProjection(Encode):
 
     def remarks(self, plan):
         """Warn if the coefficients are no smaller than the update."""
-        if self.count >= plan.space.width:
-            yield (f"encode = SeededProjection sends {self.count} values for an update of {plan.space.width}; "
-                   "encode = Uncompressed would be smaller, and exact")
+        return no_saving(self, plan, "count")
 
     def wire(self, space, dtype):
         return {"seed": (1, torch.int64), "budgets": (len(_sizes(space)), torch.int32),

@@ -11,14 +11,14 @@ from ...core.spec.problem import Problem
 from ...core.text import listed
 from ...core.types import PartState
 from ...core.world import World
-from .base import ExtraLoss
+from .base import Correct
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
 
 
 @part
-class L1Penalty(ExtraLoss):
+class L1Penalty(Correct):
     """Add an L1 penalty, which drives unneeded weights to zero.
 
     Adds `strength * sign(w)` [C, P] to the gradient of the tensors that match `layers`. A weight near zero oscillates

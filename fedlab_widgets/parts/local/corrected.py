@@ -10,7 +10,7 @@ from torch import Tensor
 
 from ...core.float64 import double
 from ...core.stages import Stage
-from ...core.types import Block, PartState, TrainResult, UpdateLayout
+from ...core.types import PartState, TrainResult, UpdateLayout
 from ...core.user_code.user_objects import implements, user_defines
 from ...core.world import World
 from ..correct.base import Correct, LocalStep, is_affine
@@ -75,7 +75,7 @@ class Corrected(Scheduled):
 
     def gives(self, world: World) -> UpdateLayout:
         extra = [block for correct in self.corrections for block in correct.blocks(world)]
-        return UpdateLayout((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)), *extra))
+        return UpdateLayout((*super().gives(world).blocks, *extra))
 
     def init(self, world: World) -> PartState:
         memory = PartState()

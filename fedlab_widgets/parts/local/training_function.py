@@ -12,7 +12,7 @@ from ...core.errors import BadInput
 from ...core.net_kinds import net_of
 from ...core.spec.auto import auto_field
 from ...core.spec.part import part
-from ...core.types import Block, Cohort, PartState, Stop, Tamper, TrainResult, UpdateLayout
+from ...core.types import Cohort, PartState, Stop, Tamper, TrainResult
 from ...core.user_code import client_state
 from ...core.user_code.signatures import accepts
 from ...core.user_code.user_function import UserFunction
@@ -69,9 +69,6 @@ class TrainingFunction(UserFunction, Local):
 
     def batch_of(self, world: World) -> int:
         return self.batch_size(world)
-
-    def gives(self, world: World) -> UpdateLayout:
-        return UpdateLayout((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
 
     def init(self, world: World) -> PartState:
         return PartState({"state": client_state.BytesTable(world.clients)})

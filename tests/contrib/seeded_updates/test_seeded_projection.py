@@ -129,7 +129,7 @@ def test_what_it_says_before_a_run():
     with pytest.raises(fl.BadInput, match="count = 7 is fewer than two .* 4 tensors .* at least 8"):
         prepare(e.changed(**{"encode.count": 7}), world_of(e, torch.device("cpu")))
     many = prepare(e.changed(**{"encode.count": 5000}), world_of(e, torch.device("cpu")))
-    assert any("5000 values for an update of 4810" in note for note in many.notes)
+    assert any("saves no communication with count = 5000" in note for note in many.notes)
 
 
 @pytest.mark.release
