@@ -176,8 +176,10 @@ class _Pass:
             raise BadInput("net: the backbone is random even in eval mode; pass training=self.training to its dropout")
         return backbone
 
-    def part_of_block(self, block: np.ndarray, positions: np.ndarray) -> Tensor:
-        rows = block[positions]
+    def part_of_block(self, rows: np.ndarray, positions: np.ndarray) -> Tensor:
+        return self.block(rows[positions])
+
+    def block(self, rows: np.ndarray) -> Tensor:
         batches = self._raw.batches(rows)
         features = features_of(self._backbone, (self._read(rows[batch]) for batch in batches), self._device)
         return features[torch.from_numpy(np.concatenate(batches).argsort())]
