@@ -33,7 +33,7 @@ COMMANDS = [shlex.split(line) for _, line in SHELL if line.startswith("fedlab ")
 # --- the first screen -----------------------------------------------------------------------------------------------
 
 def test_the_count_of_named_methods_is_right():
-    from fedlab_widgets.experiments.methods.named import NAMED
+    from tests.experiments.methods.named_methods import NAMED
 
     written = [cls for cls in fl.catalogue("local").values()
                if issubclass(cls, fl.Method) and cls.__module__.startswith("fedlab_widgets.")]

@@ -20,6 +20,7 @@ from ..core.errors import BadInput
 from ..core.spec.synonyms import MemberHints
 from ..core.user_files import write_files
 from .axes import literal
+from .latex import latex
 from .spreadsheet import ENCODING, csv_text
 from .svg import svg
 from .theme import SOFT
@@ -129,6 +130,18 @@ class Figure(MemberHints):
         if bbox_inches != "tight":
             raise BadInput(f"bbox_inches = {bbox_inches!r:.40} must be 'tight'; for another size, use save's width")
         return self._save(Path(path), INCHES["column"], dpi)
+
+    def to_latex(self, image: str | Path) -> str:
+        """A LaTeX figure with the caption. It needs the package graphicx.
+
+        Args:
+            image: The file that `save` wrote, as seen from the document.
+
+        Returns:
+            The text. Example: `print(figure.to_latex(figure.save("accuracy.pdf")))`.
+        """
+        return "\n".join([r"\begin{figure}", r"\centering", rf"\includegraphics{{{Path(image).as_posix()}}}",
+                          rf"\caption{{{latex(self.caption)}}}", r"\end{figure}", ""])
 
     def _save(self, path: Path, inches: float, dpi: float) -> Path:
         if path.suffix.lower() not in SUFFIXES:

@@ -25,6 +25,11 @@ def latex(text: str) -> str:
     return re.sub(r"[\s\x00-\x1f\x7f]+", " ", text).translate(REPLACEMENTS)
 
 
+def paragraphs(text: str) -> str:
+    """Each line of a text as a paragraph that LaTeX prints as it is."""
+    return "\n\n".join(latex(line) for line in text.splitlines() if line)
+
+
 def stacked(text: str) -> str:
     """A table's heading in lines about as wide as a mean with its deviation."""
     lines = [*map(latex, wrap(text, 12, break_long_words=False))]

@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import cache
 
-from ..core.events import Event, Failed, RoundEnded, Warned
+from ..core.events import Event, RoundEnded
 from ..core.types import Stop
 from ..engine.execution.executors import Executor
 from ..experiments.experiment import Experiment
 from .parallel import Job, Runs
 from .preparation import reopened
 from .progress import bar
-from .stepping import OnRound, run_to_end
+from .stepping import OnRound, run_to_end, warn_of
 from .store.run_folder import RunFolder
 
 
@@ -23,7 +22,7 @@ def run_seeds(folders: Sequence[RunFolder], each: Sequence[Experiment], executor
               workers: int | None, chunk: int | None, stop: Stop, progress: bool | None,
               on_round: OnRound | None) -> None:
     """Train each experiment into its new folder. The other arguments are those of `fl.run`."""
-    shown, rounds = ExitStack(), dict[int, int]()
+    shown, rounds, said = ExitStack(), dict[int, int](), set[str]()
 
     @cache
     def common_bar() -> Callable[[Event], None]:
@@ -34,16 +33,14 @@ def run_seeds(folders: Sequence[RunFolder], each: Sequence[Experiment], executor
         folder = folders[job.name]
         known = folder.events()
         resumed = reopened(folder, known, executor, device, workers, chunk, experiment=each[job.name])
-        run_to_end(folder, *resumed, stop, progress, known, on_round)
+        run_to_end(folder, *resumed, stop, progress, known, on_round, said)
         rounds[job.name] = each[0].rounds
 
     def on_event(job: Job, event: Event | None) -> None:
         if isinstance(event, RoundEnded):
             rounds[job.name] = event.round
             common_bar()(replace(event, round=sum(rounds.values())))
-        elif isinstance(event, Failed) or isinstance(event, Warned) and not event.note:
-            place = f"round {event.round}: " if isinstance(event, Warned) and event.round else ""
-            warnings.warn(place + event.text, stacklevel=6)
+        warn_of(event, said, stacklevel=7)
 
     jobs = [Job(i, folder.path, each[0], e.seed) for i, (folder, e) in enumerate(zip(folders, each, strict=True))]
     with shown:

@@ -231,16 +231,21 @@ class Run(StoredRun, MemberHints):
 
         return threshold_choices(self, gap, objects)
 
-    def methods_text(self) -> str:
+    def methods_text(self, latex: bool = False) -> str:
         """Draft a paper's methods section from the run's settings and results.
+
+        Args:
+            latex: Write it for a LaTeX document, in which a plain % would hide the rest of its paragraph.
 
         Returns:
             A few paragraphs; with several seeds they give mean ± standard deviation. Example:
             `print(run.methods_text())`.
         """
+        from ..drawing.latex import paragraphs
         from .report.methods_text import methods_text
 
-        return methods_text(self)
+        text = methods_text(self)
+        return paragraphs(text) if latex else text
 
     def privacy_report(self) -> PrivacyReport:
         """List what left each client, who sees it, and whether epsilon covers it, preprocessing included.

@@ -95,10 +95,10 @@ def _listed(on_round: Any) -> list[Any]:
 
 
 def run_to_end(folder: RunFolder, plan: Plan, state: RunState, executor: Executor, stop: Stop, progress: bool | None,
-               known: list[Event], on_round: OnRound | None) -> None:
-    """Record the remaining rounds, calling `on_round` after each."""
+               known: list[Event], on_round: OnRound | None, said: set[str] | None = None) -> None:
+    """Record the remaining rounds, calling `on_round` after each. `said` has the warnings of earlier seeds."""
     callbacks = _listed(on_round)
-    results = on_one_thread(_results(folder, plan, state, executor, stop, progress, known, bool(callbacks)))
+    results = on_one_thread(_results(folder, plan, state, executor, stop, progress, known, bool(callbacks), said=said))
     try:
         with UserFrames(), closing(results):
             for result in results:
@@ -107,6 +107,16 @@ def run_to_end(folder: RunFolder, plan: Plan, state: RunState, executor: Executo
     finally:
         for tracker in (callback for callback in callbacks if isinstance(callback, Tracker)):
             tracker.close(_status(folder))
+
+
+def warn_of(event: Event | None, said: set[str], stacklevel: int) -> None:
+    """Warn of a failure, or of a problem that is not yet in `said`."""
+    if isinstance(event, Failed):
+        warnings.warn(event.text, stacklevel=stacklevel)
+    elif isinstance(event, Warned) and not event.note and event.text not in said:
+        said.add(event.text)
+        place = f"round {event.round}: " if event.round else ""
+        warnings.warn(place + event.text, stacklevel=stacklevel)
 
 
 def _call(callback: Callback, result: RoundResult) -> None:
@@ -127,7 +137,8 @@ def _status(folder: RunFolder) -> str:
 
 
 def _results(folder: RunFolder, plan: Plan, state: RunState, executor: Executor, stop: Stop, progress: bool | None,
-             known: list[Event], observe: bool, stacklevel: int = 5) -> Generator[RoundResult]:
+             known: list[Event], observe: bool, stacklevel: int = 5,
+             said: set[str] | None = None) -> Generator[RoundResult]:
     """Run with a progress bar and warnings. Yields each round if `observe`."""
     stopped, warned, seen = False, False, list(known)
     private = observe and plan.experiment.is_private
@@ -137,10 +148,8 @@ def _results(folder: RunFolder, plan: Plan, state: RunState, executor: Executor,
             draw(event)
             if private and isinstance(event, (Started, RoundEnded, Warned)):
                 seen.append(event)
-            if isinstance(event, Failed) or isinstance(event, Warned) and not event.note:
-                place = f"round {event.round}: " if isinstance(event, Warned) and event.round else ""
-                warnings.warn(place + event.text, stacklevel=stacklevel)
-            elif isinstance(event, Completed):
+            warn_of(event, set() if said is None else said, stacklevel + 1)
+            if isinstance(event, Completed):
                 privacy = PrivacyRecord(plan.experiment, seen)
                 guarantee = privacy.of_training() if private else None
                 result = RoundResult(plan, event, folder.path, (guarantee or privacy).caveats if private else ())

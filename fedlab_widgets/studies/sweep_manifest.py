@@ -106,7 +106,7 @@ class Manifest(BaseModel):
         data = data.drop(columns=["warnings", ORIGIN, MECHANISM], errors="ignore")
         for at, (setting, values) in enumerate(self.tuned.items() if rows else (), len(self.axes)):
             data.insert(at, setting, [values[place[tuple(row[axis] for axis in self.axes)]] for row in rows])
-        footnotes = [f"{MARK} {name} {mark}." for name, mark in marks.items()]
+        footnotes = [_footnote(mark, marks) for mark in dict.fromkeys(marks.values())]
         automatic = differing_values({each.names: each.automatic for each in self.combinations if each.folder})
         mechanisms = {tuple(row[axis] for axis in self.axes): row[MECHANISM] for row in rows if row[MECHANISM]}
         titles = [self.titles.get(axis, axis) for axis in self.axes]
@@ -167,6 +167,12 @@ def _footnotes(known: Iterable[tuple[Names, Iterable[str]]], methods: int | None
             is_of_method = methods is not None and all(key in its for its in alike)
             clauses.setdefault(names[methods or 0] if is_of_method else " with ".join(names), {}).setdefault(key, mark)
     return {name: listed([*own.values()]) for name, own in clauses.items()}
+
+
+def _footnote(mark: str, marks: dict[str, str]) -> str:
+    names = [name for name in marks if marks[name] == mark]
+    subject = f"Each of {listed(names)}" if len(names) > 1 else names[0]
+    return f"{MARK} {subject} {mark}."
 
 
 def _with_tuples(columns: dict[str, list[Any]]) -> dict[str, list[Any]]:

@@ -18,6 +18,7 @@ from ..core.spec.synonyms import MemberHints
 from ..core.user_files import write_files
 from ..disparity.gap_metrics import OVERALL, stem
 from ..drawing.chart import Axis, Chart, titled
+from ..drawing.latex import paragraphs
 from ..drawing.spreadsheet import ENCODING, csv_text
 from ..experiments.editing import METHOD_SLOTS
 from ..experiments.experiment import Experiment
@@ -247,9 +248,8 @@ class Sweep(MemberHints):
             if not self.table(name).n.any():
                 raise BadInput(f"no run has a value of {name}; choose another metric")
         if x is not None:
-            filled = self._with_infinite_epsilon()
-            chart = sweep_scatter(filled.summary(x), filled.summary(read))
-            return Figure(f"{read}_against_{x}", plotly_figure(chart), filled.table([x, read]))
+            chart = sweep_scatter(self.summary(x), self.summary(read))
+            return Figure(f"{read}_against_{x}", plotly_figure(chart), self.table([x, read]))
         if kind == "curves":
             panels, rows = self._curves(read)
             drawn = plotly_figure(panels[""]) if "" in panels else plotly_panels(panels)
@@ -258,13 +258,6 @@ class Sweep(MemberHints):
                       plotly_figure(self.chart(read, kind, good)), self.table(read))
 
     plot = figure
-
-    def _with_infinite_epsilon(self) -> Sweep:
-        """A run that finished without privacy has no ε in the tables, but needs a place on an axis."""
-        data = self.data.copy()
-        if "epsilon" in data:
-            data.loc[(data.status == "finished") & data.epsilon.isna(), "epsilon"] = math.inf
-        return replace(self, data=data)
 
     @property
     def default_metric(self) -> str:
@@ -350,6 +343,8 @@ class Sweep(MemberHints):
     def _with_column(self, data: pd.DataFrame, read: str) -> pd.DataFrame:
         if not len(data) or self.missing and read not in (*data, *APART):   # the missing runs may record it
             data = data.reindex(columns=[*self.axes, "status", read])
+        elif read == "epsilon" and read in data:   # a run without privacy has recorded none
+            data = data.assign(epsilon=data.epsilon.mask((data.status == "finished") & data.epsilon.isna(), math.inf))
         elif read not in data and (read in APART or stem(read) in OVERALL):   # any pair of groups can be asked for
             finished = data.folder[data.status == "finished"]
             values = finished.map(lambda at: _from_rows(Run(self.path / at), read))
@@ -366,9 +361,14 @@ class Sweep(MemberHints):
     def _axis_title(self, path: str) -> str:
         return self.titles.get(path) or path_label(self.experiment or Experiment(), path)
 
-    def _title(self, values: Mapping[str, str], gap: str = " ") -> str:
-        return ", ".join(self.label(path, values[path]) if path == METHOD else
-                         f"{self._axis_title(path)}{gap}{values[path]}" for path in self.axes if path in values)
+    def _title(self, values: Mapping[str, str]) -> str:
+        return ", ".join(self._choice(path, values[path]) for path in self.axes if path in values)
+
+    def _choice(self, axis: str, name: str) -> str:
+        if axis == METHOD:
+            return self.label(axis, name)
+        gap = " " if name[:1].isdigit() else ": "
+        return self._axis_title(axis) + gap + name
 
     def _runs(self) -> tuple[dict[str, Run], dict[str, dict[str, str]]]:
         """The finished runs of each combination, and its values, by title."""
@@ -384,10 +384,12 @@ class Sweep(MemberHints):
         compared = METHOD if METHOD in self.axes else next(iter(self.axes))
         rest = {path: names for path, names in self.axes.items() if path != compared}
         comparison, panels, rows = RecordedComparison(runs, self.describe), {}, []
+        marked = {key for key, cell in cell_of.items() if " with ".join(cell.values()) in self.marks}
         for names in itertools.product(*rest.values()):
             setting = dict(zip(rest, names, strict=True))
-            panels[title(setting, ": " if "partition" in rest else " ")], numbers = comparison.overlay(read, lines={
-                title({compared: name}): title(setting | {compared: name}) for name in self.axes[compared]})
+            keys = {title({compared: name}): title(setting | {compared: name}) for name in self.axes[compared]}
+            lines = {label.removesuffix(MARK) + MARK if key in marked else label: key for label, key in keys.items()}
+            panels[title(setting)], numbers = comparison.overlay(read, lines=lines)
             rows += [row | cell_of[row["run"]] for row in numbers]
         limits = [end for chart in panels.values() if chart.legend for end in chart.y.limits]
         marks = [*self._curve_notes]
@@ -397,11 +399,12 @@ class Sweep(MemberHints):
                               note=" ".join([chart.note, *marks]).strip())
                 for name, chart in panels.items() if chart.legend}, rows
 
-    def methods_text(self) -> str:
-        """The sweep in words for a methods section, from the records of the runs that finished."""
+    def methods_text(self, latex: bool = False) -> str:
+        """The sweep in words for a methods section, from its finished runs. `latex` is as in `Run.methods_text`."""
         from .sweep_text import sweep_text
 
-        return self.text or sweep_text(self)
+        text = self.text or sweep_text(self)
+        return paragraphs(text) if latex else text
 
     def save_page(self, path: str | Path, title: str = "") -> Path:
         """Save the runs as one offline HTML file with the lab's plots, and a menu for each axis and for the seed.

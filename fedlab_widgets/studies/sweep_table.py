@@ -162,7 +162,8 @@ class SweepTable:
     @cached_property
     def rankings(self) -> list[Ranking]:
         """One for the rivals in each setting."""
-        if self.verdicts is None or self.rivals is None or self.metric.higher_is_better is None:
+        has_direction = self.metric.higher_is_better is not None or self.metric.signed
+        if self.verdicts is None or self.rivals is None or not has_direction:
             return []
         rivals: dict[Names, list[Names]] = {}
         for names, cell in self.results.items():
@@ -170,9 +171,15 @@ class SweepTable:
             # The mean of the seeds that did not fail would flatter a combination.
             if cell.n and not cell.failed and names not in self.constant_gaps:
                 rivals.setdefault(setting, []).append(names)
-        ordered = [sorted(group, key=lambda names: self.results[names].mean, reverse=self.metric.higher_is_better)
-                   for group in rivals.values()]
+        ordered = [sorted(group, key=self._merit, reverse=True) for group in rivals.values()]
         return [self.verdicts.ranking(self.metric, leader, others) for leader, *others in ordered if others]
+
+    def _merit(self, names: Names) -> float:
+        """A gap with a sign is better if it is closer to zero."""
+        mean = self.results[names].mean
+        if self.metric.signed:
+            return -abs(mean)
+        return mean if self.metric.higher_is_better else -mean
 
     @cached_property
     def winners(self) -> set[Names]:

@@ -228,8 +228,13 @@ class Search:
     def doubts(self, best: Mapping[Names, Names]) -> Iterator[str]:
         """Warnings about combinations for which the search should be wider."""
         combinations = dict.fromkeys(trial[:-1] for trial in self.candidates)
-        if edge := [" with ".join(names) for names in combinations if names in best and self.at_edge(best[names])]:
-            yield f"the best value lies at the edge of the grid for {listed(edge)}; add values to tune"
+        at_edge: dict[str, list[str]] = {}
+        for names, trial in best.items():
+            for path, value in self.settings(trial).items():
+                if is_at_edge(value, self.values[path]):
+                    at_edge.setdefault(f"{path} = {value:g}", []).append(" with ".join(names))
+        for setting, rows in at_edge.items():
+            yield f"the best value lies at the edge of the grid for {listed(rows)}; add values beyond {setting} to tune"
         if failed := [" with ".join(names) for names in combinations if names not in best]:
             yield f"every candidate failed for {listed(failed)}, so its settings are not tuned; see results.trials"
 

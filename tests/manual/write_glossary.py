@@ -17,9 +17,8 @@ These are the terms of federated learning, in alphabetical order. If the subject
 [Concepts](../concepts.md) first. That page also defines the words of the Python API, such as *part* and *slot*.
 [The lab](../lab.md) explains its own controls and plots."""
 # Help texts of the lab's controls and plots, which make sense only beside them.
-LAB_ONLY = {"client data", "comparison run", "convergence", "dataset", "device", "example", "fairness report",
-            "headline", "path of the model", "pause", "reset", "round picture", "speed", "start",
-            "step", "stop", "table view", "train on this partition", "what-if partition"}
+LAB_ONLY = {"client data", "convergence", "dataset", "device", "fairness report", "path of the model", "round picture",
+            "speed", "train on this partition", "what-if partition"}
 
 
 def spelled(term: str) -> str:

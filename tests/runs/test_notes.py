@@ -37,6 +37,12 @@ def test_other_notes_stay_out_of_the_privacy_report(tmp_path):
     assert not run.privacy_report().notes
 
 
+def test_several_seeds_give_a_warning_once(tmp_path):
+    with pytest.warns(UserWarning, match="delta") as caught:
+        fl.run(SETTING.changed(privatise=fl.CentralDP(delta=0.5)), tmp_path / "run", seeds=3, workers=1)
+    assert len(caught) == len({str(each.message) for each in caught})
+
+
 def test_weak_setting_still_warns(tmp_path):
     with pytest.warns(UserWarning, match="delta") as caught:
         run = fl.run(SETTING.changed(local=fl.PrivateSGD(noise_multiplier=1, delta=0.1, steps=1)), tmp_path / "run")

@@ -67,6 +67,15 @@ def test_the_verdict_follows_from_the_interval_and_the_direction():
     assert {case: Effect.with_margin(*case).verdict for case in cases} == cases
 
 
-def test_an_interval_ends_at_the_possible_values():
+def test_an_interval_is_open_beyond_the_possible_values():
     effect = over_samples(ACCURACY, 0.97, 0.9, error=0.1).within(0, 1)
-    assert (effect.before + effect.low, effect.before + effect.high) == pytest.approx((0.9 - 0.196, 1), abs=1e-4)
+    assert effect.ends == pytest.approx((-0.07 - 0.196, math.nan), abs=1e-4, nan_ok=True)
+    assert "a" in effect.interval_text("a", "Z") and "Z" not in effect.interval_text("a", "Z")
+
+
+def test_the_interval_of_a_closed_gap_keeps_its_coverage():
+    covered = []
+    for before in np.random.default_rng(0).normal(0.2, 0.04, 1000):
+        low, high = over_samples(GAP, before, 0.005, error=0.04).within(0, 1).ends
+        covered.append(not low > -0.195 and not high < -0.195)
+    assert np.mean(covered) > 0.94

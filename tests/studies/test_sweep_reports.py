@@ -6,6 +6,7 @@ import math
 from unittest import mock
 
 import numpy as np
+import pandas as pd
 import pytest
 from filelock import FileLock
 
@@ -80,6 +81,28 @@ def test_a_narrower_call_hides_nothing_of_the_same_experiment(tmp_path, options)
     assert (found := fl.open_sweep(tmp_path)).table().n.tolist() == [2, 2, 1] and not found.missing
     swept(tmp_path, ["fedadam"], BASE.changed(rounds=2), **options)
     assert fl.open_sweep(tmp_path).axes == {"method": ("FedAdam",)}
+
+
+def test_a_chapter_on_privacy_and_fairness_needs_no_editing(tmp_path):
+    rng = np.random.default_rng(0)
+    table = pd.DataFrame({"score": rng.normal(size=1500), "sex_at_birth": rng.choice(["f", "m"], 1500)})
+    table["score"] += table.sex_at_birth == "m"
+    table["hired"] = table.score > 0.5
+    setting = fl.Experiment(task=fl.from_frame(table, "hired", sensitive="sex_at_birth"), net=fl.Logistic(), rounds=2,
+                            partition=fl.IID(clients=2), local=fl.SGD(lr=0.5, epochs=1))
+    axes = {"fairness": {"none": (), "thresholds": fl.FairThresholds()},
+            "local": {"plain": setting.local, "private": setting.local.private(epsilon=8, secret_noise=False)}}
+    fl.sweep(setting, axes, seeds=2, out=tmp_path, workers=1, progress=False)
+    found = fl.open_sweep(tmp_path)
+
+    assert found.table("epsilon")["mean"].tolist() == pytest.approx([math.inf, 8] * 2, abs=0.1)
+    assert found.summary("test_parity_gap(f - m)").winners == {("thresholds", "plain"), ("thresholds", "private")}
+    figure = found.figure(kind="curves")
+    assert figure.caption.count("*") == 1
+    assert {line.name[-1] == "*" for line in figure.figure.data if line.name} == {True, False}
+    for text in (found.methods_text(latex=True), found.runs("thresholds", "private")[0].methods_text(latex=True)):
+        assert "hired" in text and r"sex\_at\_birth" in text and text.count("%") == text.count(r"\%") > 0
+    assert r"$\varepsilon$" in figure.to_latex("a_b.pdf") and "{a_b.pdf}" in figure.to_latex("a_b.pdf")
 
 
 def test_each_warning_is_shown_once(tmp_path):

@@ -73,6 +73,6 @@ def test_runs_without_privacy_are_at_infinity_and_failed_ones_nowhere(smallest, 
         "none, private": smallest,
         "thresholds, private": 8,
     }
-    assert "thresholds with plain" in drawn.note and sweep.table("epsilon").n[0] == 0
+    assert "thresholds with plain" in drawn.note and sweep.table("epsilon").n.tolist() == [2, 2, 0, 2]
     assert chart(sweep, "epsilon", x="accuracy").y.ticks == drawn.x.ticks
     assert (sweep.figure(x="epsilon").figure.layout.xaxis.type == "log") == log

@@ -226,6 +226,10 @@ class LinUCB(Local):
             yield PrivacyNote(
                 f"{nodes}, so everything that a silo sends is {spent:.3g}-zCDP for adding or removing one user: "
                 f"epsilon = {rounded(guarantee(spent, delta))} at delta = {delta:g}, against any observer. {said}")
+        if self.fresh:
+            yield PrivacyNote(
+                "a user's influence on later choices in the same batch and silo is not accounted for, as in the "
+                "paper; with local.fresh = false a user affects only their own terms of the sums")
         yield OUTSIDE
 
     def figures(self, plan, state):

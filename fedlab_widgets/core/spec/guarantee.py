@@ -146,9 +146,13 @@ class Guarantee:
     @property
     def terms(self) -> str:
         """Epsilon with its unit, what it covers, who is trusted and where the noise comes from, as sentences."""
+        return f"{self._amount} {self.conditions}"
+
+    @property
+    def _amount(self) -> str:
         each = [f"{who}, ε = {epsilon_text(epsilon)}" for who, epsilon in self.epsilon_against.items()]
         against = f" Against {'; against '.join(each)}." if each else ""
-        return f"{self}.{against} {self.conditions}"
+        return f"{self}.{against}"
 
     @property
     def conditions(self) -> str:

@@ -16,7 +16,7 @@ class CentredClipping(Aggregate):
     v) min(1, tau / |x_i - v|)` `steps` times, so one client moves v by at most tau / C per step. Requires an honest
     majority. Aggregation weights are ignored. State: v. Memory: two copies of the updates.
 
-    Requires an honest majority. Raises no errors of its own.
+    Raises no errors of its own.
 
     Source: Karimireddy et al. (2021). Differs: there clients send momenta. The default radius, the median of the
     distances `|x_i - v|` in each step, is our addition, because update norms are not known in advance.

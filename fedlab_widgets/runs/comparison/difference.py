@@ -67,7 +67,8 @@ class Difference:
         Returns:
             A data frame, indexed by metric, with `before`, `after`, their `difference`, the `low` and `high` ends of
             its interval, and the `verdict`. With two to four seeds, these ends are the seeds' lowest and highest
-            difference. Where there is no verdict, `note` says why. Example:
+            difference. An end is NaN if it would exceed the metric's possible values, which leaves the interval open.
+            Where there is no verdict, `note` says why. Example:
             `fl.difference(plain, protected).table().loc["accuracy", "verdict"]`.
         """
         import pandas as pd
@@ -76,7 +77,7 @@ class Difference:
             return pd.DataFrame(self._cells(self.effects), columns=self._headers)
         verdicts = self.verdicts
         rows = [
-            (name, e.before, e.after, e.difference, e.low, e.high, verdicts[name], self.withheld.get(name, ""))
+            (name, e.before, e.after, e.difference, *e.ends, verdicts[name], self.withheld.get(name, ""))
             for name, e in self.effects.items()
         ]
         return pd.DataFrame(rows, columns=COLUMNS).set_index("metric")
@@ -153,7 +154,7 @@ def _texts(effect: Effect) -> tuple[str, ...]:
     difference, low, high, *by_seed = (metric.format(round(change, decimals), change=True) for change in changes)
     if effect.direction and not any(digit in "123456789" for digit in (low if effect.direction > 0 else high)):
         low, high = (">0", high) if effect.direction > 0 else (low, "<0")  # an end that is rounded to zero
-    interval = ", ".join(by_seed) or f"{low} to {high}"
+    interval = ", ".join(by_seed) or effect.interval_text(low, high)
     if math.isnan(effect.margin):
         interval = "–"
     elif effect.is_exact:

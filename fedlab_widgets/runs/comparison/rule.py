@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Literal
 
 import numpy as np
 
+from ...core.language import translate
 from ...disparity.group_gaps import LEVEL
 
 if TYPE_CHECKING:
@@ -35,6 +36,8 @@ class Effect:
         low: The lower end of the difference's 95% interval, or the lowest of `by_seed`; NaN if there is neither.
         high: The upper end.
         by_seed: Each seed's difference, if the seeds are too few for an interval.
+        is_open: For `low` and `high`, whether the interval reaches past the metric's possible values there. The true
+            difference may then lie further out, because `before` is an estimate too, so that end is not reported.
     """
 
     metric: Metric
@@ -43,6 +46,7 @@ class Effect:
     low: float = math.nan
     high: float = math.nan
     by_seed: tuple[float, ...] = ()
+    is_open: tuple[bool, bool] = (False, False)
 
     @classmethod
     def with_margin(cls, metric: Metric, before: float, after: float, margin: float) -> Effect:
@@ -51,11 +55,25 @@ class Effect:
         return cls(metric, before, after, difference - margin, difference + margin)
 
     def within(self, lowest: float, highest: float) -> Effect:
-        """The same with an interval that ends where the metric would leave its possible values."""
-        if self.by_seed:
+        """The same with an interval that is open where the metric would leave its possible values."""
+        if self.by_seed or self.is_exact:
             return self
         low, high = np.clip([self.low, self.high], lowest - self.before, highest - self.before).tolist()
-        return replace(self, low=low, high=high)
+        return replace(self, low=low, high=high, is_open=(low > self.low, high < self.high))
+
+    @property
+    def ends(self) -> tuple[float, float]:
+        """`low` and `high` as they are reported, with NaN for an open end."""
+        return math.nan if self.is_open[0] else self.low, math.nan if self.is_open[1] else self.high
+
+    def interval_text(self, low: str, high: str) -> str:
+        """The interval in words, given its formatted ends."""
+        texts = {
+            (False, False): translate("{low} to {high}", low=low, high=high),
+            (True, False): translate("at most {high}", high=high),
+            (False, True): translate("at least {low}", low=low),
+        }
+        return texts.get(self.is_open, "–")
 
     @property
     def difference(self) -> float:

@@ -107,6 +107,10 @@ def _setup(run, start):
     if e.local.protected_unit and PrivacyRecord(run.experiment, run.events).adds_no_noise("local"):
         e = e.model_copy(update={"local": without_noise(e.local)})
     yield f"We used {e.task.phrase()}; the test set has {start.test_rows:,} samples."
+    roles = (run._folder.schema() or {}).get("roles", {})
+    for role, called in {"outcome": "target", "sensitive": "sensitive attribute"}.items():
+        if columns := roles.get(role):
+            yield f"The {called} was “{columns if isinstance(columns, str) else ', '.join(columns)}”."
     if len(start.groups) < 2:
         e = e.model_copy(update={"partition": e.partition.without_groups()})
     if start.pooled:
@@ -181,13 +185,12 @@ def _guarded(run, start):
     guarantees = guarantees_of(run)
     promise = e.local.own_account or e.local.optimiser_in_force.own_account
     record = PrivacyRecord(run.experiment, run.events)
-    if promise and not record.adds_no_noise("local"):
+    if promise and not start.pooled and not record.adds_no_noise("local"):
         yield f"{capitalised(promise)}."
     wrong = any(guarantee.warning for guarantee in guarantees)
     for guarantee in guarantees:
         if guarantee.epsilon != math.inf and not wrong:
-            amount = guarantee.terms.removesuffix(f" {guarantee.conditions}")
-            facts = [f"The guarantee was {amount}", guarantee.conditions]
+            facts = [f"The guarantee was {guarantee._amount}", f"These terms applied. {guarantee.conditions}"]
             yield Compound(f"Privacy guarantee: {guarantee.terms}", facts)
     caveats = dict.fromkeys(caveat for guarantee in guarantees for caveat in guarantee.caveats)
     yield from (caveat.without_fix.sentence for caveat in caveats)

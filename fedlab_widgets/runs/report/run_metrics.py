@@ -40,6 +40,7 @@ WHY_BALANCED = ("Balanced accuracy is the mean recall of the classes, on {}. "
 ONE_RUN = "Each ε holds for one run alone: several runs on the same data reveal more."
 GAPS = ("parity_gap", "opportunity_gap", "odds_gap")   # those of the history
 COSTS = {"loss": "Test loss", "epsilon": "Privacy spent (ε)", "megabytes": "Communication (MB)",
+         "bytes_up": "Bytes up", "bytes_down": "Bytes down",
          "upload_mb": "Upload (MB)", "download_mb": "Download (MB)", "seconds": "Training time (s)",
          "simulated": "Simulated time (s)", "time": "Virtual time", "trips": "Client updates",
          "group_gap": "Largest gap between groups",

@@ -178,7 +178,7 @@ def _clause(difference: Difference, name: str, run: Record, has_amount: bool) ->
     text = _change_text(effect, _label(effect.metric, run), has_amount)
     if difference.seeds > 1 and name not in TOTALS and math.isfinite(effect.margin):
         low, high = (numerals(effect.metric.format(end, change=True)) for end in (effect.low, effect.high))
-        text = f"{text} [{translate('{low} to {high}', low=low, high=high)}]"
+        text = f"{text} [{effect.interval_text(low, high)}]"
     if name in DISPARITIES and good is not None and DISPARITIES.isdisjoint(difference.leading):
         # A model that learns less also tells the groups apart less.
         quality = difference.effects.get(difference.quality)
