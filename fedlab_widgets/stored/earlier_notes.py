@@ -20,8 +20,10 @@ def with_notes(events: list[Event]) -> list[Event]:
     start = next((event for event in events if isinstance(event, Started)), None)
     if start is None or Change.RECORDED_NOTES.applies_to(revision_of(start.settings)):
         return events
-    return [replace(event, note=PrivacyNote.subject) if _is_note(event) else event for event in events]
+    return [*map(_as_note, events)]
 
 
-def _is_note(event: Event) -> bool:
-    return isinstance(event, Warned) and event.text.startswith(PRIVACY_NOTES)
+def _as_note(event: Event) -> Event:
+    if isinstance(event, Warned) and event.text.startswith(PRIVACY_NOTES):
+        return replace(event, note=PrivacyNote.subject)
+    return event

@@ -5,7 +5,7 @@ from __future__ import annotations
 import gzip
 import json
 from base64 import b64encode
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from hashlib import sha256
 from html import escape
 from itertools import pairwise, zip_longest
@@ -155,7 +155,7 @@ def _chosen(menus: Sequence[Menu], run: int) -> str:
 
 def _warnings(runs: Sequence[StoredRun], names: Sequence[str]) -> list[str]:
     """Each distinct warning, with the runs that gave it unless all did."""
-    found: dict[str, dict[int, str]] = {}
+    found: dict[Hashable, dict[int, str]] = {}
     for i, run in enumerate(runs):
         for sentence in (*departures(run), *partial_mitigations(run)):
             found.setdefault(topic(sentence), {})[i] = sentence
