@@ -14,6 +14,7 @@ from fedlab_widgets.experiments.demonstrations.papers import papers
 from fedlab_widgets.experiments.demonstrations.record import fingerprint
 from fedlab_widgets.experiments.demonstrations.results import result_of
 from fedlab_widgets.experiments.demonstrations.rivals import UNTUNED
+from fedlab_widgets.experiments.no_effect import ineffective
 from fedlab_widgets.experiments.paths import value_at
 from fedlab_widgets.experiments.recipes import BOOK, book
 from fedlab_widgets.experiments.scenarios import experiments_of
@@ -67,6 +68,11 @@ def test_every_recipe_has_a_stored_result_and_other_settings_have_none(monkeypat
     assert demonstration_of(book.enter("fedfix", "Mine.", "")) is None
     own = book.enter("scaffold", "Mine.", "", scenario=fl.Scenario("Look.", "FedAvg"), method=fl.FedProx())
     assert demonstration_of(own).claim == "Look." and result_of(demonstration_of(own)) is None
+
+
+@pytest.mark.slow
+def test_no_rival_keeps_a_setting_that_a_run_would_refuse_as_unused():
+    assert not [problem for each in demonstrations() for run in each.runs for problem in ineffective(run, None)]
 
 
 @pytest.mark.slow

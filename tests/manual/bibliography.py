@@ -32,7 +32,6 @@ and code on GitHub that a search for the title or identifier found; their addres
 **This checks the reference, not our implementation.** Unless a note here or the part's docstring says what it was
 compared with, assume that an implementation was compared with neither the paper nor its authors' code.
 """
-NOT_COMPARED = "The implementation was not compared with the paper or its authors' code."   # as the introduction says
 
 
 def anchor(work: Work) -> str:
@@ -60,7 +59,7 @@ def page() -> str:
         if (heading := f"## {work.key[0].upper()}\n") not in lines:
             lines.append(heading)
         doubt = f"**Unverified: {', '.join(work.unverified)}.**" if work.unverified else ""
-        remarks = f"{doubt} {work.note.removesuffix(NOT_COMPARED)}".strip()
+        remarks = f"{doubt} {work.note}".strip()
         small_print = f"<br>\n<small>{remarks}</small>" if remarks else ""
         lines.append(f'<a id="{anchor(work)}"></a>{markdown(work)}{small_print}\n')
     return "\n".join(lines)

@@ -226,7 +226,7 @@ def test_any_number_of_axes_has_a_table_and_a_figure(axes, rows, kind):
 def test_learning_curves_are_means_over_the_seeds(found):
     data = found.figure("loss", kind="curves").data
     assert data["mean"][data["round"] == 2].tolist() == pytest.approx(found.table("loss")["mean"].tolist())
-    assert set(data.n) == {2} and data.run[0] == "Attack none, Aggregator mean"
+    assert set(data.n) == {2} and data.run[0] == "Attack: none, Aggregator: mean"
 
 
 def test_curves_have_one_panel_per_setting_and_the_same_colours(found):
@@ -235,7 +235,7 @@ def test_curves_have_one_panel_per_setting_and_the_same_colours(found):
     figure = replace(found, data=data).figure("loss", kind="curves")
     lines = [trace for trace in figure.figure.data if trace.name]
     assert [(line.xaxis, line.name) for line in lines] == [
-        ("x", "Attack sign flip"), ("x2", "Attack none"), ("x2", "Attack sign flip")]
+        ("x", "Attack: sign flip"), ("x2", "Attack: none"), ("x2", "Attack: sign flip")]
     assert lines[0].line == lines[2].line != lines[1].line and sum(line.showlegend for line in lines) == 2
     assert figure.figure.layout.yaxis.range == figure.figure.layout.yaxis2.range
     assert sum(trace.fill == "tonexty" for trace in figure.figure.data) == 3

@@ -300,7 +300,10 @@ PRIVACY = [
     *paper(
         "private-bandits",
         "A trusted shuffler gives a lower regret than noise at every silo.",
-        {"Noise per silo": {"local.privacy": "silo"}, "No privacy": {"local.privacy": "none"}},
+        {
+            "Noise per silo": {"local.privacy": "silo"},
+            "No privacy": {"local.privacy": "none", "local.epsilon": 1.0, "local.delta": 1e-5},
+        },
         "regret epsilon",
     ),
     *paper(

@@ -62,8 +62,7 @@ enter(
 enter(
     "adapters", "A frozen language model learns through small bottleneck layers.", FS_LLM,
     label="Bottleneck adapters", defines="net",
-    differences=("The paper is a benchmark package; this is its baseline on a small character-level model. The "
-                 "up-projection starts at zero, and LayerNorm stays frozen."),
+    differences="The model is small and character-level. The up-projection starts at zero, and LayerNorm stays frozen.",
     net=Bottleneck(of=AustenTransformer(), layers=("@outputs",)), **novels(0.01),
 )
 
@@ -71,8 +70,7 @@ enter(
     "prompt-tuning", "Clients learn only 8 prompt vectors, 1 kB each. It needs a larger model than this default.",
     FS_LLM,
     label="Prompt tuning", defines="net",
-    differences=("The paper is a benchmark package; this is its baseline on a small character-level model, which "
-                 "ignores any prompt. Set net.of to a Hugging Face model to see a gain."),
+    differences="The small character-level model ignores any prompt. Set net.of to a Hugging Face model to see a gain.",
     net=SoftPrompt(of=AustenTransformer()), **novels(0.05),
 )
 
