@@ -20,6 +20,11 @@ def listed(words: Iterable[str]) -> str:
     return f"{', '.join(first)} and {last}" if first else last
 
 
+def continued(text: str) -> str:
+    """A sentence or label within another sentence. Acronyms keep their capitals."""
+    return text if text[1:2].isupper() else text[:1].lower() + text[1:]
+
+
 def ranges(numbers: Iterable[int]) -> str:
     """
     >>> ranges([1, 2, 3, 5, 7, 8])

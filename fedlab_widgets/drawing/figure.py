@@ -132,7 +132,7 @@ class Figure(MemberHints):
         return self._save(Path(path), INCHES["column"], dpi)
 
     def to_latex(self, image: str | Path) -> str:
-        """A LaTeX figure with the caption. It needs the package graphicx.
+        """A LaTeX figure with the caption, shrunk if it is wider than the text. It needs the package graphicx.
 
         Args:
             image: The file that `save` wrote, as seen from the document.
@@ -140,7 +140,8 @@ class Figure(MemberHints):
         Returns:
             The text. Example: `print(figure.to_latex(figure.save("accuracy.pdf")))`.
         """
-        return "\n".join([r"\begin{figure}", r"\centering", rf"\includegraphics{{{Path(image).as_posix()}}}",
+        fitted = r"\resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}"
+        return "\n".join([r"\begin{figure}", r"\centering", rf"{fitted}{{\includegraphics{{{Path(image).as_posix()}}}}}",
                           rf"\caption{{{latex(self.caption)}}}", r"\end{figure}", ""])
 
     def _save(self, path: Path, inches: float, dpi: float) -> Path:

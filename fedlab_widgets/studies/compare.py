@@ -150,8 +150,9 @@ class Comparison:
                        "None of these runs has finished a round yet.")
 
     def _notes(self, metric: Metric, selected: list[str], missing: list[str]) -> Iterator[str]:
-        if any(run.replicates for run in self.runs.values()):
-            yield "Lines are means over seeds, bands ± one standard deviation."
+        seeds = sorted({1 + len(run.replicates) for run in self.runs.values()})
+        if max(seeds, default=1) > 1:
+            yield f"{metric.title}: mean ± standard deviation over {' or '.join(map(str, seeds))} seeds."
         if selected:
             yield f"The models that were selected on validation samples reach: {'; '.join(selected)}."
         if metric.about:

@@ -110,11 +110,10 @@ class Manifest(BaseModel):
         automatic = differing_values({each.names: each.automatic for each in self.combinations if each.folder})
         mechanisms = {tuple(row[axis] for axis in self.axes): row[MECHANISM] for row in rows if row[MECHANISM]}
         titles = [self.titles.get(axis, axis) for axis in self.axes]
-        adjusted = [*automatic_notes(automatic, titles)]
-        notes = (*footnotes, *self.notes, *adjusted, *mechanism_notes(mechanisms, titles))
+        notes = (*footnotes, *self.notes, *automatic_notes(automatic, titles), *mechanism_notes(mechanisms, titles))
         if any(mixed):
             notes = (*notes, MIXED)
-        text = self.text
+        text, curve_notes = self.text, notes
         if SELECTED in data:
             notes = (*notes, SELECTED_MODELS)
             if text and SELECTED_MODELS not in text:   # an earlier version stored it
@@ -122,7 +121,7 @@ class Manifest(BaseModel):
         return Sweep(experiment, self.axes, self.seeds, data if marks else data.drop(columns="marks", errors="ignore"),
                      path, self.metric, self.headlines, self.private, notes, marks=marks, shared=self.shared,
                      titles=self.titles, text=text, warnings=self.warnings(rows), _automatic=automatic,
-                     trials=pd.DataFrame(self.trials) if self.trials else None, _curve_notes=(*footnotes, *adjusted))
+                     trials=pd.DataFrame(self.trials) if self.trials else None, _curve_notes=curve_notes)
 
     def warnings(self, rows: list[dict[str, Any]]) -> dict[str, tuple[str, ...]]:
         """Each distinct warning of these runs, with the combinations that gave it."""

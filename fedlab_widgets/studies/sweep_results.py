@@ -393,6 +393,8 @@ class Sweep(MemberHints):
             rows += [row | cell_of[row["run"]] for row in numbers]
         limits = [end for chart in panels.values() if chart.legend for end in chart.y.limits]
         marks = [*self._curve_notes]
+        if len(self.seeds) == 1:   # with more, the charts name the metric and the seeds
+            marks.insert(0, f"{self.describe(read).title}: one seed.")
         marks += [f"No values for {name}." for name, chart in panels.items() if not chart.legend]
         rows.sort(key=lambda row: [*runs].index(row["run"]))
         return {name: replace(chart, y=Axis((min(limits), max(limits)), chart.y.title),

@@ -6,7 +6,7 @@ import itertools
 import math
 from dataclasses import replace
 
-from ..core.text import listed
+from ..core.text import continued, listed
 from ..drawing.chart import COLOURS, SYMBOLS, Axis, Chart, Label, Line, Mark, Points, Segments, style
 from .sweep_chart import positions
 from .sweep_table import Names, SweepTable, caption
@@ -17,7 +17,7 @@ DOT = Points([math.nan], [math.nan], rank=1)  # without a position, it is only a
 
 def sweep_scatter(across: SweepTable, up: SweepTable) -> Chart:
     """`scatter` with a caption, which says what is not drawn."""
-    notes = [caption([up, across])]
+    notes = [caption([up, across], f"{up.metric.title} against {continued(across.metric.title)}")]
     if failed := sum(cell.failed for cell in up.results.values()):
         notes.append(f"Failed runs are omitted: {failed}.")
     if absent := [" with ".join(names) for names, cell in up.results.items() if not cell.n * across.results[names].n]:

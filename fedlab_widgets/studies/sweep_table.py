@@ -201,15 +201,15 @@ class SweepTable:
             yield f"Bold, but not clearly better than a constant prediction: {listed(constant)}."
 
 
-def caption(tables: Sequence[SweepTable]) -> str:
-    """The caption of one sweep's tables, side by side."""
+def caption(tables: Sequence[SweepTable], subject: str = "Results") -> str:
+    """The caption of one sweep's tables, side by side. It begins with the only metric, or else with `subject`."""
     first, several = tables[0], len(tables) > 1
     spread = f"mean ± standard deviation over {first.seeds} seeds" if first.seeds > 1 else "one seed"
     about = [f"{table.metric.label}: {table.metric.about}" if several else table.metric.about
              for table in tables if table.metric.about]
     if any(table.constant_gaps for table in tables):
         about.append(CONSTANT_NOTE)
-    return " ".join([f"{'Results' if several else first.metric.title}{first.context}: {spread}.", *about, *first.notes])
+    return " ".join([f"{subject if several else first.metric.title}{first.context}: {spread}.", *about, *first.notes])
 
 
 def caption_with_bold(tables: Sequence[SweepTable]) -> str:

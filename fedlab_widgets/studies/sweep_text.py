@@ -8,7 +8,7 @@ from itertools import chain
 from typing import TYPE_CHECKING
 
 from ..core.events import Event
-from ..core.text import listed
+from ..core.text import continued, listed
 from ..experiments.labels import path_label
 from ..parts.fairness.base import PARTIAL
 from ..runs.figures.over_rounds import started
@@ -69,12 +69,7 @@ def _description(run: Run) -> list[str]:
 
 
 def _of_seed(fact: str, run: Run) -> str:
-    return f"With seed {run.experiment.seed}, {_continued(fact)}"
-
-
-def _continued(text: str) -> str:
-    """A sentence or label within another sentence. Acronyms keep their capitals."""
-    return text if text[1:2].isupper() else text[:1].lower() + text[1:]
+    return f"With seed {run.experiment.seed}, {continued(fact)}"
 
 
 def _warnings(runs: Sequence[Run]) -> Iterator[str]:
@@ -119,7 +114,7 @@ def _differences(
         return len(limited), limited
 
     for some in sorted(statements, key=place):
-        yield f"In the runs with {_label(some, cells, axes)}, {_continued(' '.join(statements[some]))}"
+        yield f"In the runs with {_label(some, cells, axes)}, {continued(' '.join(statements[some]))}"
 
 
 def _choices(some: Collection[Cell], cells: Sequence[Cell]) -> dict[int, list[str]]:
@@ -135,4 +130,4 @@ def _label(some: Collection[Cell], cells: Sequence[Cell], axes: Sequence[str]) -
     if len(included) > len(some):
         return ", and with ".join(_label([cell], cells, axes) for cell in some)
     quoted = {i: " or ".join(f"“{name}”" for name in names) for i, names in choices.items()}
-    return " and ".join(f"{_continued(axes[i])} {names}" for i, names in quoted.items())
+    return " and ".join(f"{continued(axes[i])} {names}" for i, names in quoted.items())

@@ -99,6 +99,8 @@ def test_a_chapter_on_privacy_and_fairness_needs_no_editing(tmp_path):
     assert found.summary("test_parity_gap(f - m)").winners == {("thresholds", "plain"), ("thresholds", "private")}
     figure = found.figure(kind="curves")
     assert figure.caption.count("*") == 1
+    for drawn in figure, found.figure("accuracy", x="loss"), found.figure("accuracy"):
+        assert "Test accuracy" in drawn.caption and "2 seeds" in drawn.caption
     assert {line.name[-1] == "*" for line in figure.figure.data if line.name} == {True, False}
     for text in (found.methods_text(latex=True), found.runs("thresholds", "private")[0].methods_text(latex=True)):
         assert "hired" in text and r"sex\_at\_birth" in text and text.count("%") == text.count(r"\%") > 0
