@@ -17,7 +17,7 @@ from ...parts.evaluate.accuracy import Accuracy
 from ...parts.evaluate.gaps import Gaps
 from ...runs.report.run_metrics import Metric
 
-RESULTS_REVISION = 9   # the last revision of training that changed these problems' results beyond rounding
+RESULTS_REVISION = 12   # the last revision of training that changed these problems' results beyond rounding
 STORED_SEEDS, FIRST_SEEDS = 10, 3   # of a baseline, and of an entry by default. They count from 1; tuning uses another
 ACCURACY = Metric("accuracy", "Test accuracy", "%", True)
 RATES = (0.01, 0.03, 0.1, 0.3, 1.0)
