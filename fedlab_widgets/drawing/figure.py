@@ -141,7 +141,8 @@ class Figure(MemberHints):
             The text. Example: `print(figure.to_latex(figure.save("accuracy.pdf")))`.
         """
         fitted = r"\resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}"
-        return "\n".join([r"\begin{figure}", r"\centering", rf"{fitted}{{\includegraphics{{{Path(image).as_posix()}}}}}",
+        picture = rf"\includegraphics{{{Path(image).as_posix()}}}"
+        return "\n".join([r"\begin{figure}", r"\centering", f"{fitted}{{{picture}}}",
                           rf"\caption{{{latex(self.caption)}}}", r"\end{figure}", ""])
 
     def _save(self, path: Path, inches: float, dpi: float) -> Path:

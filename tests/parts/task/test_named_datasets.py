@@ -232,7 +232,7 @@ def test_the_menu_asks_first_and_uses_the_dataset_afterwards(hub, publish):
     field = form.field("task")
     field.control.value = "femnist"
     panel = field.download
-    assert panel in field.box.children and "201 MB" in panel.offer.value
+    assert panel in field.box.children and "201 MB" in panel.children[0].children[0].value
     assert hub.requests == [] and form.settings.experiment.task == fl.Adult() and field.control.value == "femnist"
     for hub.fault in ("unavailable", None):
         panel.button.click()
