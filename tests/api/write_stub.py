@@ -51,8 +51,8 @@ def write():
     completions.FILE.write_text(completions.text(), encoding="utf-8")
     LABELS.write_text(labels(), encoding="utf-8")
     write_pages()
-    bibliography.write()
     for writer in (write_commands, write_glossary, write_measurements, write_parts):
         writer.PAGE.write_text(writer.text(), encoding="utf-8")
     for page in write_sources.PAGES:
         page.write_text(write_sources.text(page), encoding="utf-8")
+    bibliography.write()   # last, because it reads the other pages

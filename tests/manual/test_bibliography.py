@@ -11,7 +11,7 @@ from fedlab_widgets.experiments.labels import part_paper
 from fedlab_widgets.experiments.recipes import book
 from fedlab_widgets.runs.report.methods_text import with_references
 
-from .bibliography import ITEM, NOTEBOOKS, PAGE, anchor, linked, markdown, stale_files, work_of, write
+from .bibliography import ITEM, NOTEBOOKS, PAGE, anchor, linked, listed, markdown, stale_files, work_of, write
 
 ROOT = NOTEBOOKS.parent
 YEAR = r"(?:19|20)\d\d[a-z]?\b"
@@ -78,6 +78,14 @@ def test_entries_are_consistent_and_found_in_both_forms():
     assert len({anchor(work) for work in works().values()}) == len(works())
 
 
+def test_the_page_lists_the_works_that_a_text_cites_without_their_reference_and_those_with_a_remark():
+    remarked = {work.key for work in works().values() if work.note or work.unverified}
+    citation, reference = f"See {FEDPROX.key}.", f"- {markdown(FEDPROX)}"
+    assert {work.key for work in listed([f"{citation}\n\n{reference}"])} == remarked
+    assert {work.key for work in listed([citation, reference])} - remarked == {FEDPROX.key}
+
+
+@pytest.mark.slow
 def test_lists_are_rewritten_and_nothing_else(tmp_path):
     item = f"- {markdown(FEDPROX)}\n"
     stale = [f"- {FEDPROX.key}\n", item.replace("MLSys", "ICML"), item.replace("Networks", "Nets"),
