@@ -174,8 +174,6 @@ def group_table(shown: list[Demonstration], store: Store) -> Iterator[str]:
     for each, variant, own_setting, cell in zip(group, variants, settings, verdicts, strict=True):
         (own, *others), (metric, *further) = rows(each, store), each.metric_names
         result = own.text(metric)
-        if problem := leaderboard_with(each.experiment):
-            result = f"[see leaderboard](#{problem}-leaderboard)"
         results = [result if metric == usual else f"{METRICS[metric].label}: {result}"]
         pairs = {name: f"{own.text(name, False)} ({others[0].text(name, False)})" for name in further}
         results += [f"{METRICS[name].label}: {pair}" for name, pair in pairs.items() if name not in columns]
@@ -191,6 +189,14 @@ def group_table(shown: list[Demonstration], store: Store) -> Iterator[str]:
         line += f" Baseline{'s' * (len(shared) > 1)}: {listed(f'{name} ({text})' for name, text in shared.items())}."
     yield line
     yield table(records)
+
+
+def leaderboard_links(shown: list[Demonstration]) -> Iterator[str]:
+    """For each leaderboard, the recipes whose own setting it has, with more seeds than their demonstrations."""
+    for problem in CHALLENGES:
+        if names := dict.fromkeys(each.name for each in shown if leaderboard_with(each.experiment) == problem):
+            recipes = listed(link(f"`{name}`") for name in names)
+            yield f"The [leaderboard](#{problem}-leaderboard) has the result{'s' * (len(names) > 1)} of {recipes}."
 
 
 def description(name: str) -> Iterator[str]:
@@ -256,8 +262,10 @@ def groups(chosen: set[str]) -> Iterator[str]:
         if chosen == SPECIALISED:   # the catalogue says this in its index of problems
             yield f"Use {'these recipes' if len(names) > 1 else 'this recipe'} {when}."
         indexed = [demonstration_of(BOOK[name]) for name in names if paper_of(name)]
-        if others := [each for each in demonstrations() if each.name in names and each not in indexed]:
-            yield from group_table(others, store)
+        others = [each for each in demonstrations() if each.name in names and each not in indexed]
+        if unranked := [each for each in others if not leaderboard_with(each.experiment)]:
+            yield from group_table(unranked, store)
+        yield from leaderboard_links(others)
         if indexed:
             yield (f"The [index of papers](../gallery/README.md) has the result{'s' * (len(indexed) > 1)} of "
                    f"{listed(link(f'`{each.name}`') for each in indexed)}.")
