@@ -17,8 +17,9 @@ These are the terms of federated learning, in alphabetical order. If the subject
 [Concepts](../concepts.md) first. That page also defines the words of the Python API, such as *part* and *slot*.
 [The lab](../lab.md) explains its own controls and plots."""
 # Help texts of the lab's controls and plots, which make sense only beside them.
-LAB_ONLY = {"client data", "convergence", "dataset", "device", "fairness report", "path of the model", "round picture",
-            "speed", "train on this partition", "what-if partition"}
+LAB_ONLY = {"client data", "convergence", "dataset", "device", "fairness report", "forecast", "horizontal axis",
+            "method", "path of the model", "round picture", "speed", "train on this partition", "what-if analysis",
+            "what-if partition"}
 
 
 def spelled(term: str) -> str:
@@ -28,7 +29,7 @@ def spelled(term: str) -> str:
 
 def entry(term: str, word: Word) -> str:
     anchor = "-".join(re.findall(r"\w+", spelled(term)))
-    return f'<a id="{anchor}"></a>**{term}.** {linked(word.sentence, "bibliography.md")}<br>\n*Example:* {word.example}'
+    return f'<a id="{anchor}"></a>**{term}.** {linked(word.sentence, "bibliography.md")}'
 
 
 def text() -> str:

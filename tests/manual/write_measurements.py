@@ -76,10 +76,14 @@ def reproduction_row(case: Case, result: dict[str, Any]) -> list[Any]:
             verdict(case, result)]
 
 
-def source(name: str) -> str:
-    setting = SETTINGS[name]
-    metric = "" if setting.measure.text == USUAL_MEASURE else f" Metric: {setting.measure.text}."
-    return f"- `{name}`: {setting.source}.{metric}"
+def sources() -> str:
+    """A list with each source once, after the settings that are taken from it."""
+    names: dict[str, list[str]] = {}
+    for name in DATA["reproductions"]:
+        setting = SETTINGS[name]
+        metric = "" if setting.measure.text == USUAL_MEASURE else f" Metric: {setting.measure.text}."
+        names.setdefault(f"{setting.source}.{metric}", []).append(f"`{name}`")
+    return "\n".join(f"- {', '.join(settings)}: {source}" for source, settings in names.items())
 
 
 def text() -> str:
@@ -98,7 +102,7 @@ def text() -> str:
                f"below names another metric, values are the {USUAL_MEASURE}.",
                table(["Setting", "Case", "Published", "Tolerance", "Seeds", "Ours", "Control", "Result"],
                      [[f"`{name}`", *reproduction_row(case, result)] for name, case, result in reproductions()]),
-               "\n".join(map(source, DATA["reproductions"]))]
+               sources()]
     return "\n\n".join(blocks) + "\n"
 
 
