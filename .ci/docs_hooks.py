@@ -1,4 +1,4 @@
-"""MkDocs hooks that generate the API reference, the notebooks' pages and the interactive page, and link them."""
+"""MkDocs hooks that generate the API reference, the notebooks' pages and their widgets, and link them."""
 
 from __future__ import annotations
 
@@ -7,8 +7,7 @@ import json
 import os
 import re
 import sys
-import tempfile
-from functools import cache
+from html import escape
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +17,7 @@ from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.plugins import event_priority
 from mkdocs.structure.files import File, Files
 from mkdocs.structure.pages import Page
+from mkdocs.utils import get_relative_url
 from pydantic import BaseModel
 
 import fedlab_widgets as fl
@@ -28,6 +28,7 @@ from fedlab_widgets.course.typeset import as_mathml
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 from tests.api.write_reference import GENERATORS, api_topics, is_built_in_part  # noqa: E402
+from tests.website.saved_labs import Widget, has_widget, pages_of  # noqa: E402
 
 COURSE = ROOT / "notebooks"
 DOCS = COURSE / "docs"
@@ -46,14 +47,17 @@ INCLUDED = {ROOT / "data" / "SOURCES.md": "data-sources.md", COURSE / "README.md
 RETURNED = {"Runs": ["studies.sweep.Sweep", "drawing.figure.Figure", "studies.comparison_figure.ComparisonFigure"],
             "Disparity": ["disparity.audit.Audit"]}
 OUTPUT = "```{.text .output .no-copy}"   # the fence of printed output, which assets/site.css sets apart from code
-# On the site, this replaces a comment in index.md. The frame takes its page's height where the browser allows that.
-FRAME = """<iframe src="aggregators.html#updates" title="Interactive page: aggregators under attack"
- style="width:100%;height:660px;border:1px solid #d4d4d4;border-radius:6px;color-scheme:light"
+# A frame takes its page's height where the browser allows that.
+FRAME = """<iframe class="widget" src="{src}" title="Interactive figure" loading="lazy"
  onload="const body = this.contentDocument?.body;
- if (body) new ResizeObserver(() => this.style.height = `${body.offsetHeight + 4}px`).observe(body)"></iframe>
-
-Change the aggregator or the attack, and drag the round slider. These are nine recorded runs with one seed, saved with
-[`save_page`](comparing-methods.md#a-page-to-share). [Open them in a full window](aggregators.html)."""
+ if (body) new ResizeObserver(() => this.style.height = `${{body.offsetHeight + 4}}px`).observe(body)"></iframe>"""
+PRECOMPUTED = {"en": "These runs are precomputed. To train your own, [install the package]({}) and run `fedlab lab`.",
+               "de": "Diese Läufe sind vorberechnet. Für eigene [installiere das Paket]({}) und starte `fedlab lab`."}
+FRONT = nbformat.v4.new_code_cell("import fedlab_widgets as fl\nfl.Lab()", metadata={"site": {
+    "partition": ["by_group", "iid", "dirichlet"], "aggregate": ["mean", "median"],
+    "fairness": ["", "reweigh", "fair_thresholds"], "privatise": ["", "private_sgd"]}})
+# The names of the only pages whose widgets are trained, such as "index 05_bytes". The others show their pictures.
+ONLY = os.environ.get("FEDLAB_SITE_WIDGETS")
 
 
 class RuntimeDocstrings(griffe.Extension):
@@ -120,36 +124,52 @@ def cell_text(markdown: str) -> str:
     return re.sub(formulas, replace, markdown, flags=re.S).replace("<details>", '<details markdown="1">')
 
 
-def notebook_page(path: Path) -> str:
-    """A notebook and its saved outputs as Markdown."""
+def output_text(output: nbformat.NotebookNode) -> str:
+    data = output.get("data", {})
+    if "image/png" in data:
+        about = escape(data.get("text/plain", "Output of the cell"))
+        return f'<img alt="{about}" src="data:image/png;base64,{data["image/png"].strip()}">'
+    if "text/markdown" in data:
+        return cell_text(data["text/markdown"])
+    if "text/html" in data:
+        # Material styles only tables without a class.
+        return "<div>" + re.sub(r"<table [^>]*>", "<table>", data["text/html"]) + "</div>"
+    return f"{OUTPUT}\n{output.get('text') or data['text/plain']}\n```"
+
+
+def widget_uri(page: str, cell: int) -> str:
+    return f"widgets/{page.removesuffix('.md').replace('/', '-')}-{cell}.html"
+
+
+def widgets_of(page: str, cells: list[nbformat.NotebookNode]) -> dict[str, Widget]:
+    if ONLY is not None and Path(page).stem not in ONLY.split():
+        return {}
+    language = "de" if Path(page).parent.name == "de" else "en"
+    return {widget_uri(page, i): Widget(cells[:i + 1], language) for i, cell in enumerate(cells) if has_widget(cell)}
+
+
+def widget_text(page: str, uri: str, widget: Widget) -> str:
+    """The frame, and for a lab what its runs are. MkDocs resolves links from the page's file, but not the frame's."""
+    frame = FRAME.format(src=get_relative_url(uri, f"{page.removesuffix('.md')}/".removesuffix("index/")))
+    if "site" not in widget.cells[-1].metadata:
+        return frame
+    install = Path(os.path.relpath("getting-started.md", Path(page).parent)).as_posix()
+    return f"{frame}\n\n{PRECOMPUTED[widget.language].format(install)}\n{{.precomputed}}"
+
+
+def notebook_page(path: Path, page: str, widgets: dict[str, Widget]) -> str:
+    """A notebook as Markdown, with its saved outputs or its widgets. A widget comes before its code."""
     blocks = []
-    for cell in nbformat.read(path, as_version=4).cells:
-        blocks.append(cell_text(cell.source) if cell.cell_type == "markdown" else f"```python\n{cell.source}\n```")
-        for output in cell.get("outputs", ()):
-            data = output.get("data", {})
-            if "image/png" in data:
-                blocks.append(f'<img alt="Output of the cell" src="data:image/png;base64,{data["image/png"].strip()}">')
-            elif "text/markdown" in data:
-                blocks.append(cell_text(data["text/markdown"]))
-            elif "text/html" in data:
-                # Material styles only tables without a class.
-                blocks.append("<div>" + re.sub(r"<table [^>]*>", "<table>", data["text/html"]) + "</div>")
-            else:
-                blocks.append(f"{OUTPUT}\n{output.get('text') or data['text/plain']}\n```")
+    for i, cell in enumerate(nbformat.read(path, as_version=4).cells):
+        code = f"```python\n{cell.source}\n```"
+        if cell.cell_type == "markdown":
+            blocks.append(relink(cell_text(cell.source), path, page))
+        elif (uri := widget_uri(page, i)) in widgets:
+            blocks += [widget_text(page, uri, widgets[uri]), '<details markdown="1"><summary>Code</summary>', code,
+                       "</details>"]
+        else:
+            blocks += [code, *map(output_text, cell.outputs)]
     return "\n\n".join(blocks)
-
-
-@cache
-def interactive_page() -> str:
-    """Train three aggregators under three attacks, and return their saved page."""
-    axes = {"aggregate": {"Mean": fl.Mean(), "Krum": fl.Krum(f=3), "Median": fl.Median()},
-            "attack": {"Sign flipping": fl.SignFlip(malicious=0.3, scale=4), "ALIE": fl.ALIE(malicious=0.3),
-                       "None": None}}
-    base = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), rounds=20)
-    with tempfile.TemporaryDirectory() as folder:
-        results = fl.sweep(base, axes, seeds=1, out=f"{folder}/runs", device="cpu", workers=1, progress=False)
-        page = results.save_page(f"{folder}/page.html", "Three of ten clients attack. Which aggregator holds?")
-        return page.read_text(encoding="utf-8")
 
 
 def relink(markdown: str, source: Path, page: str) -> str:
@@ -178,13 +198,15 @@ def on_config(config: MkDocsConfig) -> None:
 
 def on_files(files: Files, config: MkDocsConfig) -> None:
     pages = {f"api/{slug(title)}.md": api_page(title, names) for title, names in api_topics().items()}
+    widgets = widgets_of("index.md", [FRONT])
     for source, page in INCLUDED.items():
-        text = notebook_page(source) if source.suffix == ".ipynb" else source.read_text(encoding="utf-8")
-        if page == "gallery/recipes.md":
-            text = link_public_names(text)
-        pages[page] = relink(text, source, page)
-    pages["aggregators.html"] = interactive_page()
-    for page, text in pages.items():
+        if source.suffix == ".ipynb":
+            widgets |= widgets_of(page, nbformat.read(source, as_version=4).cells)
+            pages[page] = notebook_page(source, page, widgets)
+        else:
+            text = source.read_text(encoding="utf-8")
+            pages[page] = relink(link_public_names(text) if page == "gallery/recipes.md" else text, source, page)
+    for page, text in (pages | pages_of(widgets)).items():
         files.append(File.generated(config, page, content=text))
 
 
@@ -194,7 +216,9 @@ def on_page_markdown(markdown: str, page: Page, **_: Any) -> str:
     name = page.file.src_uri
     if name == "index.md":
         page.meta["hide"] = ["toc"]   # leaves room for the stage beside the plots
+        for uri, lab in widgets_of(name, [FRONT]).items():
+            markdown = re.sub(r"!\[.*\]\(assets/lab\.png\)", widget_text(name, uri, lab), markdown)
     if name in (*GENERATORS, "reference/parts.md"):
         markdown = link_public_names(markdown)
     markdown = markdown.replace("```output\n", f"{OUTPUT}\n")
-    return relink(markdown, DOCS / name, name).replace("<!-- interactive page -->", FRAME)
+    return relink(markdown, DOCS / name, name)

@@ -28,7 +28,8 @@ markdown_extensions:
   - toc: {permalink: true, toc_depth: 3}
 
 plugins:
-  - search
+  - search:
+      separator: '[\s\-,:;=()\[\]{}"`/]+|\.(?!\d)|&[lg]t;'   # so that from_arrays is found in fl.from_arrays(X, y)
   - mkdocstrings:
       handlers:
         python:

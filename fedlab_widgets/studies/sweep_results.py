@@ -411,6 +411,7 @@ class Sweep(MemberHints):
     def save_page(self, path: str | Path, title: str = "") -> Path:
         """Save the runs as one offline HTML file with the lab's plots, and a menu for each axis and for the seed.
 
+        An axis of three or more ascending numbers gets a slider instead.
         If no run has the chosen combination, the page shows the closest one. *Compare with* adds another run as a
         dashed line, and an address that ends in `#updates` opens the round picture. Twelve default runs take 0.7 MB.
 

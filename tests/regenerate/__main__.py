@@ -14,7 +14,7 @@ TARGETS = {
     "manual": "what the Python blocks of the manual and the README print and draw (*)",
     "screenshots": "the lab's screenshots and the README's animation (*)",
     "tutorials": "the tutorials' outputs, except labs (*)",
-    "lessons": 'the outputs of the lessons\' cells that have the tag "stored" (*)',
+    "lessons": "the lessons' outputs, except labs and questions (*)",
     "questions": "the text of the lessons' questions",
     "labs": "the image that stands in for each lab of a lesson or tutorial",
     "notes": "missing or stale results in the teaching notes",

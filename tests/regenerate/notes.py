@@ -78,13 +78,7 @@ def digest(block: re.Match[str], text: str, cells: list[NotebookNode]) -> str:
     return hashlib.sha256("\n".join([block["start"], text, *code, *solutions]).encode()).hexdigest()[:8]
 
 
-def is_stored(block: re.Match[str], cells: list[NotebookNode]) -> bool:
-    return block["kind"] == "output" and bool(cells[cell_index(block, cells)].outputs)
-
-
 def is_current(block: re.Match[str], cells: list[NotebookNode]) -> bool:
-    if is_stored(block, cells):
-        return block["text"] == results(cells[cell_index(block, cells)])
     return block["digest"] == digest(block, block["text"], cells)
 
 
@@ -101,19 +95,16 @@ def run_solved(lesson: Path, further_code: list[str]) -> list[NotebookNode]:
 
 
 def refreshed(lesson: Path, again: bool = False) -> str:
-    """The lesson's notes with current results. It runs only for results that it does not store."""
+    """The lesson's notes with current results. Its stored outputs will not do: they are of the unsolved lesson."""
     notes = notes_of(lesson).read_text(encoding="utf-8")
     cells = nbformat.read(lesson, as_version=4).cells
-    computed = [block for block in BLOCK.finditer(notes) if not is_stored(block, cells)]
-    further_code = [VALUE_OF, *(block["code"] for block in computed if block["kind"] == "python")]
-    must_run = any(again or not is_current(block, cells) for block in computed)
-    ran = run_solved(lesson, further_code) if must_run else []
+    blocks = [*BLOCK.finditer(notes)]
+    if not again and all(is_current(block, cells) for block in blocks):
+        return notes
+    further_code = [VALUE_OF, *(block["code"] for block in blocks if block["kind"] == "python")]
+    ran = run_solved(lesson, further_code)
 
     def filled(block: re.Match[str]) -> str:
-        if is_stored(block, cells):
-            return f"{block['start']}\n{results(cells[cell_index(block, cells)])}<!-- end -->"
-        if not ran:
-            return block[0]
         if block["kind"] == "output":
             text = results(ran[cell_index(block, cells)])
         else:

@@ -3,10 +3,10 @@
 import nbformat
 import pandas as pd
 import pytest
-from nbformat.v4 import new_code_cell, new_output
+from nbformat.v4 import new_code_cell
 
 from ..manual.examples import same_output
-from .notes import BLOCK, NAMES, digest, is_current, markdown_table, notes_of, refreshed, results
+from .notes import BLOCK, NAMES, cell_index, digest, is_current, markdown_table, notes_of, refreshed
 
 pytestmark = pytest.mark.slow
 
@@ -30,14 +30,6 @@ def block_of(text, checksum=""):
     return BLOCK.match(f"<!-- output: print(x) -->\n{text}<!-- end {checksum} -->")
 
 
-def test_a_changed_stored_output_is_noticed():
-    cell = new_code_cell("print(x)", outputs=[new_output("stream", text="91%")])
-    block = block_of(results(cell))
-    assert is_current(block, [cell])
-    cell.outputs[0].text = "10%"
-    assert not is_current(block, [cell])
-
-
 def test_edited_code_and_edited_results_are_noticed():
     cells = [new_code_cell("x = 1"), new_code_cell("print(x)")]
     checksum = digest(block_of(""), "1", cells)
@@ -49,7 +41,7 @@ def test_edited_code_and_edited_results_are_noticed():
 @pytest.mark.parametrize("count", [0, 2])
 def test_a_block_must_name_one_cell(count):
     with pytest.raises(ValueError):
-        is_current(block_of(""), [new_code_cell("print(x)")] * count)
+        cell_index(block_of(""), [new_code_cell("print(x)")] * count)
 
 
 def test_values_stay_in_their_columns():

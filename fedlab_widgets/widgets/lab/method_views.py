@@ -45,14 +45,19 @@ class MethodViews:
             self._until, self._news, now = self._state.rewound, True, True
         if not self._news or not now and time.monotonic() < self._next:
             return
-        from ...drawing.view_html import page
-
         began, self._news = time.monotonic(), False
-        views = {name: [each for each in read if self._until is None or each[0] <= self._until] or read[:1]
-                 for name, read in self._views.items()}
-        self.board.views = [{"key": name, "title": _sentence(read[-1][1].title), "about": _sentence(read[-1][1].about),
-                             "html": page({name: read}, rounds=self._rounds)} for name, read in views.items()]
+        self.board.views = drawn_views(self._views, self._until, self._rounds)
         self._next = time.monotonic() + max(PACE, 10 * (time.monotonic() - began))   # drawing must not slow training
+
+
+def drawn_views(views: dict[str, list[tuple[int, View]]], until: int | None, rounds: int) -> list[dict[str, str]]:
+    """The views up to a round, as the board takes them."""
+    from ...drawing.view_html import page
+
+    views = {name: [each for each in read if until is None or each[0] <= until] or read[:1]
+             for name, read in views.items()}
+    return [{"key": name, "title": _sentence(read[-1][1].title), "about": _sentence(read[-1][1].about),
+             "html": page({name: read}, rounds=rounds)} for name, read in views.items()]
 
 
 def _sentence(text: str) -> str:

@@ -20,7 +20,11 @@ USUAL_CLIENTS = 30  # with more arrows in each comparison, there are fewer compa
 
 
 def saved_findings(
-    sides: Mapping[int, Side], tasks: Sequence[str], criteria: Sequence[Collection[str]], menus: Sequence[Menu]
+    sides: Mapping[int, Side],
+    tasks: Sequence[str],
+    criteria: Sequence[Collection[str]],
+    menus: Sequence[Menu],
+    reference: int | None = None,
 ) -> list[dict[int, list[dict[str, Any]]]]:
     """Compare the runs of a page. If there are too many pairs, those that differ in the fewest menus are kept.
 
@@ -29,16 +33,21 @@ def saved_findings(
         tasks: Each run's data. Only runs on the same data are compared.
         criteria: Each run's fairness criteria.
         menus: The page's menus; none if the runs are chips.
+        reference: The only run that the others are compared with, if the reader has no choice.
 
     Returns:
         For each run, by the index of the reference, `Findings.at` some rounds and then at the end.
     """
-    pairs = [(own, other) for own, other in permutations(sides, 2) if tasks[own] == tasks[other]]
+    pairs = [
+        (own, other)
+        for own, other in permutations(sides, 2)
+        if tasks[own] == tasks[other] and reference in (None, other)
+    ]
     pairs.sort(key=lambda pair: _remoteness(menus, *pair))
     clients = max((len(side.record.start.clients) for side in sides.values() if side.results.applies), default=0)
     share = USUAL_CLIENTS / max(clients, USUAL_CLIENTS)
     pairs = pairs[: max(int(share * MAX_PAIRS), len(sides))]
-    neighbours = {pair for pair in pairs if _remoteness(menus, *pair)[0] <= 1}
+    neighbours = {pair for pair in pairs if reference is not None or _remoteness(menus, *pair)[0] <= 1}
     earlier = min(int(share * MAX_EARLIER) // max(len(neighbours), 1), MAX_ROUNDS)
     found: list[dict[int, list[dict[str, Any]]]] = [{} for _ in tasks]
     for own, other in pairs:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Hashable, Mapping, Sequence
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 from ...core.events import Branched
@@ -27,6 +29,7 @@ class Menu(NamedTuple):
     label: str
     options: list[str]
     chosen: list[int]
+    is_slider: bool = False
 
     @classmethod
     def of(cls, key: str, label: str, values: Sequence[Hashable], texts: Mapping[Any, str] | None = None) -> Menu:
@@ -35,6 +38,12 @@ class Menu(NamedTuple):
         options = [texts[value] if texts else without_folders(str(value)) for value in distinct]
         options = [f"{text} ({i + 1})" if options.count(text) > 1 else text for i, text in enumerate(options)]
         return cls(key, label, options, [distinct.index(value) for value in values])
+
+
+def is_scale(values: Sequence[Any]) -> bool:
+    """Whether an axis gets a slider: it has three or more numbers, in ascending order."""
+    distinct = [*dict.fromkeys(value if type(value) in (int, float) else math.nan for value in values)]
+    return len(distinct) > 2 and all(low < high for low, high in pairwise(distinct))
 
 
 def stated(e: Experiment) -> str:

@@ -42,7 +42,7 @@ from ..state.run_changes import are_comparable, data, nearest, relation
 from ..state.run_names import chip_names
 from .disclosure import Disclosure, option_text
 from .findings import saved_findings
-from .menus import Menu, setting_menus, stated
+from .menus import Menu, is_scale, setting_menus, stated
 from .rates import saved_rates
 
 if TYPE_CHECKING:
@@ -88,7 +88,8 @@ def save_sweep(path: str | Path, sweep: Sweep, title: str = "") -> Path:
     for axis, label in zip([*sweep.axes, "seed"], labels, strict=True):
         values = [sweep.label(axis, value) for value in sweep.data[axis].tolist()]
         texts = {value: option_text(axis, value, run.experiment) for value, run in zip(values, runs, strict=True)}
-        menus.append(Menu.of(axis, translate_label(label), values, texts))
+        menu = Menu.of(axis, translate_label(label), values, texts)
+        menus.append(menu._replace(is_slider=axis != "seed" and is_scale(sweep.data[axis].tolist())))
         for value, text in texts.items():
             notes = [note.replace(str(value), text) for note in notes]
     return _save(path, runs, menus, title, notes)
@@ -110,7 +111,17 @@ def _checked(path: str | Path, runs: Sequence[StoredRun]) -> Path:
 
 def _save(path: Path, runs: Sequence[StoredRun], menus: Sequence[Menu], title: str = "", notes: Sequence[str] = (),
           chips: Selection | None = None) -> Path:
-    """Write the page, with menus or else chips, and `notes` beneath the board."""
+    html = page_html(str(title or translate("Federated learning results")), page_content(runs, menus, notes, chips))
+    write_files({path: html.encode(errors="replace")})
+    return path
+
+
+def page_content(runs: Sequence[StoredRun], menus: Sequence[Menu], notes: Sequence[str] = (),
+                 chips: Selection | None = None, reference: int | None = None) -> dict[str, Any]:
+    """What page.js shows: the runs with menus or else chips, and `notes` beneath the board.
+
+    With a `reference`, the page opens with that run, and compares every other run with it.
+    """
     chips = chips or Selection([], [], [])
     disclosure = Disclosure(runs)
     runs, names = disclosure.runs, [*map(disclosure.text, chips.names)]
@@ -130,22 +141,19 @@ def _save(path: Path, runs: Sequence[StoredRun], menus: Sequence[Menu], title: s
             sides[i] = Side(Record(shown.made, shown.log), shown.results)
     if any(share_a_duration(one.record, other.record) for one, other in pairwise(sides.values())):
         traits["controls"] = {"axis": "time"}
-    findings = saved_findings(sides, tasks, recordings, menus)
+    findings = saved_findings(sides, tasks, recordings, menus, reference)
     relations = [_relations(chips, i) for i in range(len(runs))]
     references = [sorted(found, key=lambda other: other != own.get("against"))
                   for found, own in zip(findings, relations, strict=True)]
     rates = saved_rates(plotted, references)
     notes = [*notes, *_warnings(runs, names), *_privacy_notes(runs)]
-    content = {"traits": traits, "notes": [without_folders(disclosure.text(note)) for note in notes],
-               "menus": [menu._asdict() for menu in menus if len(menu.options) > 1],
-               "runs": [{"data": tasks.index(task), "settings": stated(run.experiment), "rounds": len(run.rows),
-                         "status": run.status, "criteria": recordings[i], "findings": findings[i], "rates": rates[i],
-                         **relations[i]} for i, (run, task) in enumerate(zip(runs, tasks, strict=True))],
-               "messages": list(pool), "names": names, "styles": chips.styles, "selected": chips.selected,
-               "hidesCounts": disclosure.hides_counts}
-    html = _html(str(title or translate("Federated learning results")), content)
-    write_files({path: html.encode(errors="replace")})
-    return path
+    return {"traits": traits, "notes": [without_folders(disclosure.text(note)) for note in notes],
+            "menus": [menu._asdict() for menu in menus if len(menu.options) > 1],
+            "runs": [{"data": tasks.index(task), "settings": stated(run.experiment), "rounds": len(run.rows),
+                      "status": run.status, "criteria": recordings[i], "findings": findings[i], "rates": rates[i],
+                      **relations[i]} for i, (run, task) in enumerate(zip(runs, tasks, strict=True))],
+            "messages": list(pool), "names": names, "styles": chips.styles, "selected": chips.selected,
+            "reference": reference, "hidesCounts": disclosure.hides_counts}
 
 
 def _chosen(menus: Sequence[Menu], run: int) -> str:
@@ -217,9 +225,12 @@ def _json(value: Any) -> str:
     return json.dumps(value, separators=(",", ":"), allow_nan=False)
 
 
-def _html(title: str, content: dict[str, Any]) -> str:
-    """Apart from the title, users' text is only in the compressed data, and the script inserts it as text."""
-    script = f"{Board._esm}\n{files('page.js')}"
+def page_html(title: str, content: dict[str, Any], script: str = "", style: str = "") -> str:
+    """The file's text, in which `script` and `style` follow the page's own.
+
+    Apart from the title, users' text is only in the compressed data, and the script inserts it as text.
+    """
+    script = f"{Board._esm}\n{files('page.js')}\n{script}"
     policy = (f"default-src 'none'; script-src 'sha256-{b64encode(sha256(script.encode()).digest()).decode()}'; "
               "style-src 'unsafe-inline'; img-src data:; base-uri 'none'; form-action 'none'")
     data = b64encode(gzip.compress(_json(content).encode(), mtime=0)).decode()
@@ -229,7 +240,7 @@ def _html(title: str, content: dict[str, Any]) -> str:
 <meta http-equiv="Content-Security-Policy" content="{policy}">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>{escape(title)}</title><link rel="icon" href="data:,">
-<style>{Board._css}\n{files('page.css')}</style></head>
+<style>{Board._css}\n{files('page.css')}\n{style}</style></head>
 <body><main class="flp"><h1>{escape(title)}</h1><p id="needs">{needs}</p></main>
 <script type="application/gzip" id="data">{data}</script>
 <script type="module">{script}</script></body></html>

@@ -18,9 +18,21 @@ function standInModel(traits, answer) {
   };
 }
 
-function showSavedPage(main, { traits, menus, runs, messages, notes, names, styles, selected, hidesCounts }) {
+// A menu or a slider. choose(option) is called with the reader's choice.
+function makeMenu({ label, options, is_slider: isSlider }, id, choose) {
+  const said = tag("b"), input = isSlider ? tag("input", { id, type: "range", min: 0, max: options.length - 1 })
+    : tag("select", { id }, ...options.map((text, value) => new Option(text, value)));
+  input.addEventListener("input", () => choose(Number(input.value)));
+  function show(option) {
+    input.value = option;
+    if (isSlider) input.ariaValueText = said.textContent = options[option];
+  }
+  return { node: tag("div", {}, tag("span", {}, tag("label", { for: id }, label), " ", said), input), show };
+}
+
+function showSavedPage(main, { traits, menus, runs, messages, notes, names, styles, selected, reference, hidesCounts }) {
   sentences = traits.sentences;
-  traits.inside = location.hash === "#updates";
+  traits.inside ||= location.hash === "#updates";
   const everyRun = runs.map((_, i) => i), option = (menu, run) => menu.options[menu.chosen[run]];
   const differing = (a, b) => menus.filter((menu) => menu.chosen[a] !== menu.chosen[b]);
   // Of the runs with this option, the one that differs from `from` in the fewest menus.
@@ -29,7 +41,7 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, styl
   const nameOf = (run, some) => some.filter((menu) => some[0].key !== "run" || ["run", "seed"].includes(menu.key))
     .map((menu) => (menu.key === "run" ? option(menu, run) : `${menu.label}: ${option(menu, run)}`)).join(", ");
   const compares = menus.length > 0 && menus[0].key !== "seed";   // else the page opens with one run
-  let shown = compares ? nearest(0, menus[0], 1) : selected, criterion = "parity";
+  let shown = reference ?? (compares ? nearest(0, menus[0], 1) : selected), criterion = "parity";
 
   // With menus, the second run follows the other menus, or is one fixed run.
   const rivals = [], against = tag("select", { id: "against" }, new Option(translate("Nothing"), ""));
@@ -42,22 +54,21 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, styl
   against.value = compares ? "0" : "";
   against.addEventListener("change", () => replay());
   const whyNot = (rival) => {
+    if (rival === undefined) return "";
     if (rival === shown) return translate("No comparison: this is the run to compare with.");
     if (runs[rival].data !== runs[shown].data) return translate("No comparison: the run to compare with used other data.");
     return runs[rival].rounds ? "" : translate("No comparison: the run to compare with did not finish a round.");
   };
 
-  const selects = menus.map((menu, i) => {
-    const select = tag("select", { id: `menu-${i}` }, ...menu.options.map((text, value) => new Option(text, value)));
-    select.addEventListener("change", () => {
-      const before = shown;
-      shown = nearest(shown, menu, Number(select.value));
-      const also = differing(shown, before).filter((other) => other !== menu && other.key !== "run");
-      replay(also.length && menu.key !== "run"
-        ? translate("No run has that combination. Also changed: {settings}.", { settings: nameOf(shown, also) }) : "");
-    });
-    return select;
-  });
+  const chosenRival = () => (reference === null ? rivals[against.value]?.() : [reference].find((run) => run !== shown));
+
+  const inputs = menus.map((menu, i) => makeMenu(menu, `menu-${i}`, (value) => {
+    const before = shown;
+    shown = nearest(shown, menu, value);
+    const also = differing(shown, before).filter((other) => other !== menu && other.key !== "run");
+    replay(also.length && menu.key !== "run"
+      ? translate("No run has that combination. Also changed: {settings}.", { settings: nameOf(shown, also) }) : "");
+  }));
 
   function recording(run, most) {
     const { criteria } = runs[run];
@@ -82,7 +93,7 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, styl
     full.findings = others.flatMap((run) => (runs[shown].findings[run] ?? []).map((found) => ({ ...found, against: run })));
   }
   function replay(changed = "") {
-    const all = recording(shown), rival = rivals[against.value]?.(), absent = rival === undefined ? "" : whyNot(rival);
+    const all = recording(shown), rival = chosenRival(), absent = whyNot(rival);
     addOthers(all[0], everyRun.filter((run) => (names.length ? run !== shown : run === rival && !absent)));
     if (!runs[shown].rounds) {   // else the round picture would ask for Start
       all.push([{ op: "rounds", run: all[0][0].run.number, rounds: [], missing: translate("The run ended before its first evaluation.") }]);
@@ -90,7 +101,7 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, styl
     const { number, criterion: shownCriterion } = all[0][0].run;
     model.set("rates", runs[shown].rates.filter((each) => each.criterion === shownCriterion).map((each) => ({ ...each, run: number })));
     all.forEach((message) => model.emit("msg:custom", ...message));
-    selects.forEach((select, i) => { select.value = menus[i].chosen[shown]; });
+    inputs.forEach((input, i) => input.show(menus[i].chosen[shown]));
     const run = runs[shown], unfinished = run.status === "failed" ? translate("This run failed; rounds completed: {rounds}.", run)
       : translate("This run is unfinished; rounds completed: {rounds}.", run);
     const unjudged = rival !== undefined && !absent && run.rounds && !run.findings[rival]
@@ -106,10 +117,9 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, styl
     replay();
   });
 
-  const labelled = (text, select) => tag("div", {}, tag("label", { for: select.id }, text), select);
   const status = tag("p", { class: "flp-status", role: "status" }), settings = tag("p", { class: "flp-settings" }), el = tag("div");
-  const controls = tag("div", { class: "flp-menus" }, ...selects.map((select, i) => labelled(menus[i].label, select)),
-    labelled(translate("Compare with"), against));
+  const controls = tag("div", { class: "flp-menus" }, ...inputs.map((input) => input.node));
+  if (reference === null) controls.append(tag("div", {}, tag("label", { for: against.id }, translate("Compare with")), against));
   main.append(...(menus.length ? [controls] : []), status, el, tag("footer", {}, settings, ...notes.map((note) => tag("p", {}, note)),
     tag("p", { class: "flp-holds" }, ...translated(
       "This file holds settings; metrics and byte counts by round; the names of groups, labels, parties' columns and clients that are not persons; each client's role and metrics; and norms and projections of clients' updates, where recorded.",
@@ -119,8 +129,10 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, styl
       "It holds no samples, model weights, reconstructions or generated output, and makes no network requests.",
       "Saved with FedLab Widgets.").map((sentence) => `${sentence} `))));
   render({ model, el });
+  return { model, el };
 }
 
 const packed = new Blob([fromBase64(document.getElementById("data").textContent)]);
-showSavedPage(document.querySelector("main"), await new Response(packed.stream().pipeThrough(new DecompressionStream("gzip"))).json());
+const content = await new Response(packed.stream().pipeThrough(new DecompressionStream("gzip"))).json();
+const savedPage = showSavedPage(document.querySelector("main"), content);
 document.getElementById("needs").remove();
