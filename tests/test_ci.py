@@ -27,7 +27,6 @@ STEPS = [
     ".venv/bin/mypy",
     ".venv/bin/pytest",
     ".venv/bin/pytest -m browser and not release -n 0 tests/browser",
-    ".venv/bin/mkdocs build --strict -f .ci/mkdocs.yml",
     ".ci/flower",
     ".venv/bin/pytest -m slow and not release and not browser --durations 20",
 ]

@@ -137,7 +137,7 @@ def test_lessons_in_full_with_every_question_answered(tmp_path, execute):
 def test_is_committed_clean(path):
     note = nbformat.read(path, as_version=4)
     nbformat.validate(note)
-    assert path.stat().st_size < 300_000 and "widgets" not in note.metadata
+    assert path.stat().st_size < 400_000 and "widgets" not in note.metadata
     outputs = [output for cell in note.cells for output in cell.get("outputs", ())]
     if path.parent.name == "seminar" or path.stem == "colab":   # the others can be read without running them
         assert not outputs

@@ -171,5 +171,5 @@ def page_of(widget: Widget) -> str:
 def pages_of(widgets: Mapping[str, Widget]) -> dict[str, str]:
     """Each widget's page. Each is made in a new process, because a lesson may register parts."""
     multiprocessing.set_forkserver_preload([__name__])
-    with ProcessPoolExecutor(max_tasks_per_child=1) as pool:
+    with ProcessPoolExecutor(mp_context=multiprocessing.get_context(), max_tasks_per_child=1) as pool:
         return dict(zip(widgets, pool.map(page_of, widgets.values()), strict=True))

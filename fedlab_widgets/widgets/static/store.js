@@ -11,7 +11,9 @@ let serial = 0, zoom = 1;                                         // zoom: large
 
 const known = (v) => v !== null && v !== undefined && !Number.isNaN(v);
 const gap = (v) => (known(v) ? v : null);
-const percent = (v) => (known(v) ? translate("{value}%", { value: numeral((100 * v).toFixed(1)) }) : "–");
+// Rounded as the kernel's headlines are: from the digits that float32 keeps, and an exact tie to the even digit.
+const tenths = (v) => (v % 0.5 === 0.25 ? Math.round(5 * v) / 5 : v).toFixed(1);
+const percent = (v) => (known(v) ? translate("{value}%", { value: numeral(tenths(100 * Number(v.toPrecision(7)))) }) : "–");
 const minus = (text) => numeral(text.replace("-", "−"));
 const signed = (v, digits) => (v > 0 ? "+" : "") + minus(v.toFixed(digits));
 const points = (v) => translate("{size} points", { size: signed(100 * v, 1) });

@@ -1,5 +1,6 @@
-"""What a reader sees of a lesson that has not run. `tests/browser/course/test_lesson_outputs.py` refreshes it."""
+"""What a reader sees of a lesson that has not run. `python -m tests.regenerate lessons` renews it."""
 
+import ast
 import json
 import re
 from pathlib import Path
@@ -28,6 +29,16 @@ def stored(cell, kind):
     return ["".join(output["data"][kind]) for output in cell.get("outputs", ()) if kind in output.get("data", ())]
 
 
+def is_folded(cell):
+    return len(cell["outputs"]) == 1 and "".join(stored(cell, "text/html")).startswith("<details>")
+
+
+def ends_in_a_result(cell):
+    """Whether its last statement is an expression, other than a call that returns nothing."""
+    last = ast.parse(cell["source"]).body[-1]
+    return isinstance(last, ast.Expr) and not cell["source"].endswith(";")
+
+
 def unfolded(text):
     return re.sub(r"<details>.*?</details>", "", text, flags=re.S)
 
@@ -51,25 +62,40 @@ def test_the_text_of_a_question_does_not_depend_on_its_answer(texts):
 
 @pytest.mark.slow
 @every_lesson
-def test_a_diagram_and_a_figure_are_stored_and_nothing_stray(path):
+def test_every_result_is_stored_and_nothing_stray(path):
     code = [cell for cell in cells(path) if cell["cell_type"] == "code" and not asked_in(cell["source"])]
-    pictures = ["fl.diagram(" in cell["source"] for cell in code if stored(cell, "image/png")]
+    pictures = ["fl.diagram(" in cell["source"] for cell in code
+                if stored(cell, "image/png") or "<img" in "".join(stored(cell, "text/html"))]
     labs = [cell for cell in code if "fedlab-still" in "".join(stored(cell, "text/html"))]   # see test_stored_labs.py
     assert pictures.count(True) == 1 and (False in pictures or labs)
     assert all("fl.Lab(" in cell["source"] and len(cell["outputs"]) == 1 for cell in labs)
     for cell in (cell for cell in code if cell not in labs):
-        assert bool(cell["outputs"]) == ("stored" in cell["metadata"].get("tags", ())), cell["source"]
+        assert cell["outputs"] or not ends_in_a_result(cell), cell["source"]
+        assert is_folded(cell) == ("folded" in cell["metadata"].get("tags", ())), cell["source"]
         assert not [output for output in cell["outputs"] if output.get("name") == "stderr"]
         assert not re.search(r"<(svg|style|script)|/tmp/|runs/", "".join(stored(cell, "text/html")))
 
 
 @pytest.mark.slow
 @every_lesson
-def test_the_experiment_that_settles_a_guess_is_not_stored(path):
+def test_the_experiment_that_settles_a_guess_is_folded(path):
     code = [cell for cell in cells(path) if cell["cell_type"] == "code"]
     for cell, following in zip(code, code[1:], strict=False):
         guess = any(question.question.startswith("Guess") for question in asked_in(cell["source"]))
-        assert not guess or asked_in(following["source"]) or not following["outputs"], cell["source"]
+        shows_result = following["outputs"] and not asked_in(following["source"])
+        assert not (guess and shows_result) or is_folded(following), cell["source"]
+
+
+@pytest.mark.slow
+@every_lesson
+def test_a_lesson_opens_with_one_control_and_one_picture(path):
+    labs = {i: cell for i, cell in enumerate(cells(path)) if "outputs" in cell and "fl.Lab(" in cell["source"]}
+    assert all("site" in cell["metadata"] for cell in labs.values()) and min(labs) <= 3
+    if not path.stem.startswith("00"):
+        opener = labs[min(labs)]
+        keywords = {each.arg: each.value for each in ast.parse(opener["source"]).body[-1].value.keywords}
+        assert [len(ast.literal_eval(keywords[name])) for name in ("show", "views")] == [1, 1]
+        assert len(opener["metadata"]["site"]) == 1 and ast.literal_eval(keywords["live"])
 
 
 @pytest.mark.slow
