@@ -63,6 +63,7 @@ def default_parts(catalogue):
                 yield cls()
 
 
+@pytest.mark.release
 def test_refusals_name_each_part_and_a_users_subclass_of_it_by_the_class(catalogue):
     named = 0
     for part in default_parts(catalogue):

@@ -107,10 +107,6 @@ def _setup(run, start):
     if e.local.protected_unit and PrivacyRecord(run.experiment, run.events).adds_no_noise("local"):
         e = e.model_copy(update={"local": without_noise(e.local)})
     yield f"We used {e.task.phrase()}; the test set has {start.test_rows:,} samples."
-    roles = (run._folder.schema() or {}).get("roles", {})
-    for role, called in {"outcome": "target", "sensitive": "sensitive attribute"}.items():
-        if columns := roles.get(role):
-            yield f"The {called} was “{columns if isinstance(columns, str) else ', '.join(columns)}”."
     if len(start.groups) < 2:
         e = e.model_copy(update={"partition": e.partition.without_groups()})
     if start.pooled:
@@ -126,6 +122,10 @@ def _setup(run, start):
         everyone = len(start.clients) == clients or e.partition.splits_columns
         panel = "" if everyone else f" of a fixed evaluation subset of {len(start.clients):,}"
         yield f"Each client{panel} had {_held(start)}."
+    roles = (run._folder.schema() or {}).get("roles", {})
+    for role, called in {"outcome": "target", "sensitive": "sensitive attribute"}.items():
+        if columns := roles.get(role):
+            yield f"The {called} was “{columns if isinstance(columns, str) else ', '.join(columns)}”."
     if "samples_per_id" in start.settings:
         yield "The samples of one ID were held out together, and intervals and null ranges treat them as dependent."
     if persons := start.settings.get("persons"):
