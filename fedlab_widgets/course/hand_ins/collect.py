@@ -121,15 +121,15 @@ def collect(folder: str | Path, *, depth: int | None = None, texts: str | Path |
     course's languages, and earn points as `fl.ask` describes. Code is never executed, so it keeps its stored mark.
 
     A person is named by `fl.student`, else by the folder. Namesakes stay apart. The answer sheets within one student's
-    folder are merged, and a copy of a run counts once. A folder with contradictory, unnamed sheets is unread unless you
-    give `depth`. A run with a wrong checksum is unread; checksums reveal damage, but are not signatures. Also unread
-    are archives with over 200,000 entries or 4 GB, or nested in more than four others, and records over 1 GB or an
-    eighth of the free memory.
+    folder are merged, and a copy of a run counts once. A hand-in with several names or with contradictory, unnamed
+    sheets is unread; with `depth`, it has one row. A run with a wrong checksum is unread; checksums reveal damage, but
+    are not signatures. Also unread are archives with over 200,000 entries or 4 GB, or nested in more than four others,
+    and records over 1 GB or an eighth of the free memory.
 
     Args:
         folder: A folder with one folder, zip or tar archive per person, or an archive of such a folder.
         depth: The level that has one entry per person, such as 2 for `class/monday/ada`. Inferred by default,
-            which can take the unnamed work of a whole group for one person's.
+            which can take a group's unnamed work for one person's, and the subfolders of a lone hand-in for a class.
         texts: A folder of your own questions, as given to `fl.ask`.
 
     Returns:

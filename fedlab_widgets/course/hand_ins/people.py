@@ -10,9 +10,13 @@ from dataclasses import dataclass, field
 from itertools import combinations
 from os.path import commonprefix
 
+from ...core.text import listed
 from ...runs.store.answer_sheet import FILE, AnswerSheet
 from ...runs.store.run_list import BEGAN, Listed
 from .hand_in_files import ARCHIVE, Parts
+
+AMBIGUOUS = ("{}, so they may be one student's or several; set depth to the folder level that has one entry per "
+             "student, or collect that folder alone")
 
 
 @dataclass(frozen=True, eq=False)
@@ -35,12 +39,12 @@ class Person:
 class Roster:
     """who: a label for each piece of work, different for different people. shelves: the folders whose entries were
     taken for hand-ins. namesakes: the labels of people who gave the same name. ambiguous: the work of folders that may
-    hold one person or several."""
+    hold one person or several, with the reason."""
 
     who: dict[Work, str] = field(default_factory=dict)
     shelves: set[Parts] = field(default_factory=set)
     namesakes: list[str] = field(default_factory=list)
-    ambiguous: list[Work] = field(default_factory=list)
+    ambiguous: dict[Parts, str] = field(default_factory=dict)
 
 
 def plain(parts: Parts) -> Parts:
@@ -49,7 +53,7 @@ def plain(parts: Parts) -> Parts:
 
 
 def identify(work: Sequence[Work], unread: Iterable[Parts], root: str, wrapped: Parts, depth: int | None) -> Roster:
-    """Group work by person.
+    """Group work by person. A hand-in has one person, or is ambiguous.
 
     Args:
         work: All runs and answer sheets.
@@ -59,23 +63,25 @@ def identify(work: Sequence[Work], unread: Iterable[Parts], root: str, wrapped: 
         depth: The folder level that has one entry per person, or None to infer it.
     """
     homes = {one: _home(one, root, len(wrapped), depth) for one in work}
-    start = depth - 1 if depth else max(len(wrapped), _wrappers([*homes.values()], [*map(plain, unread)]))
+    start = depth - 1 if depth else _infer_level(homes, [*map(plain, unread)], len(wrapped))
     roster = Roster(shelves={home[:level] for home in homes.values() for level in range(start + 1)} | {()})
     people: list[Person] = []
-
-    def divide(some: Sequence[Work], level: int) -> None:
-        for folder, group in _grouped(some, lambda one: homes[one][:level + 1]):
-            may_be_shelf = not depth and any(len(homes[one]) > level + 1 for one in group)
-            if may_be_shelf and len(_names(group)) > 1:
-                roster.shelves.add(folder)
-                divide(group, level + 1)
-            elif may_be_shelf and _contradict(group):
-                roster.ambiguous += group
+    for folder, group in _grouped(work, lambda one: homes[one][:start + 1]):
+        place = folder[-1] if folder else root
+        if not folder or len(folder) <= start and len(_names(group)) > 1:
+            people += _by_name(group, place)
+            continue
+        for entry, own in _entries(group, homes, folder):
+            if not depth and (doubt := _doubt(own, homes)):
+                roster.ambiguous |= {one.parts: AMBIGUOUS.format(doubt) for one in own}
             else:
-                place = "/".join(folder[start:] or folder[-1:]) or root
-                people.extend(_people_in(group, homes, folder, place))
+                people.append(Person(" / ".join(_owners(own, homes)) or place, entry, own))
+    _label(people, roster)
+    return roster
 
-    divide(work, start)
+
+def _label(people: list[Person], roster: Roster) -> None:
+    """Give each person a label that nobody else has."""
     same, taken = Counter(_key(person.name) for person in people), Counter[str]()
     for person in people:
         ambiguous = same[_key(person.name)] > 1
@@ -86,7 +92,6 @@ def identify(work: Sequence[Work], unread: Iterable[Parts], root: str, wrapped: 
         taken[label] += 1
         roster.who |= dict.fromkeys(person.work, label)
         roster.namesakes += [label] * ambiguous
-    return roster
 
 
 def _home(one: Work, root: str, top: int, depth: int | None) -> Parts:
@@ -108,15 +113,37 @@ def _generic(folder: str) -> bool:
     return folder == "runs" or bool(BEGAN.match(folder))
 
 
-def _wrappers(homes: list[Parts], unread: list[Parts]) -> int:
-    """How many folders lie around all hand-ins, as in download/class/ada."""
-    paths = [*homes, *unread]
+def _infer_level(homes: dict[Work, Parts], unread: list[Parts], level: int) -> int:
+    """How many folders lie around a hand-in: download/ and monday/ in download/monday/ada. At least `level`."""
+    def is_group(folder: Parts) -> bool:
+        inside = [one for one, home in homes.items() if home[:level + 1] == folder]
+        return len(folder) > level and len(_owners(inside, homes)) > 1
+
+    paths = [*homes.values(), *unread]
     shared = len(commonprefix(paths))
-    return shared if len({path[shared] for path in paths if len(path) > shared}) > 1 else 0
+    if len({path[shared] for path in paths if len(path) > shared}) > 1:
+        level = max(level, shared)
+    # Beside a folder with one name or none, a folder with several may be a student's who changed the spelling.
+    while paths and all(map(is_group, {path[:level + 1] for path in paths})):
+        level += 1
+    return level
 
 
-def _names(group: Sequence[Work]) -> set[str]:
-    return {_key(one.name) for one in group if one.name}
+def _names(group: Iterable[Work]) -> list[str]:
+    return [same[0].name for key, same in _grouped(group, lambda one: _key(one.name)) if key]
+
+
+def _owners(group: Sequence[Work], homes: dict[Work, Parts]) -> list[str]:
+    """The names in a hand-in. A run keeps the name of the day it started, so the answer sheet beside it decides."""
+    signed = {homes[one] for one in group if one.name and isinstance(one.item, AnswerSheet)}
+    return _names(one for one in group if isinstance(one.item, AnswerSheet) or homes[one] not in signed)
+
+
+def _doubt(group: Sequence[Work], homes: dict[Work, Parts]) -> str:
+    """Why the work may be several people's; empty if nothing suggests it."""
+    if len(owners := _owners(group, homes)) > 1:
+        return f"the files in its folder are signed {listed(owners)}"
+    return "unnamed sheets in its folder answer a question differently" if _contradict(group) else ""
 
 
 def _contradict(group: Sequence[Work]) -> bool:
@@ -132,23 +159,18 @@ def _second_sheet(one: Work, main: Work) -> bool:
     return main.parts[-1:] == (FILE,) and bool(main.name) and one.parts[:len(folder)] == folder
 
 
-def _people_in(group: Sequence[Work], homes: dict[Work, Parts], hand_in: Parts, place: str) -> Iterable[Person]:
-    """The people of one hand-in. An answer sheet names the owner of its folder, and so of unnamed work in it."""
-    owners = {homes[one]: one.name for one in group if one.name and isinstance(one.item, AnswerSheet)}
-    if hand_in and len(_names(group)) == 1:
-        owners[hand_in] = next(one.name for one in group if one.name)
+def _entries(group: list[Work], homes: dict[Work, Parts], folder: Parts) -> list[tuple[str, list[Work]]]:
+    """The hand-ins of one name: ada/ and ada.zip are one, unless they may be two people's."""
+    if not _doubt(group, homes):
+        return [(folder[-1], group)]
+    return [(path[-1], own) for path, own in _grouped(group, lambda one: one.parts[:len(folder)])]
 
-    def name(one: Work) -> str:
-        folders = (homes[one][:end] for end in range(len(homes[one]), -1, -1))
-        return one.name or next((owners[folder] for folder in folders if folder in owners), place)
 
-    for _, own in _grouped(group, lambda one: _key(name(one))):
-        called = next((one.name for one in own if one.name), name(own[0]))
-        if _contradict(own):   # then ada/ and ada.zip may be two people's
-            for path, apart in _grouped(own, lambda one: one.parts[:len(hand_in)]):
-                yield Person(called, "/".join(path) or place, apart)
-        else:
-            yield Person(called, place, own)
+def _by_name(group: Sequence[Work], place: str) -> list[Person]:
+    """The people of a shared folder, such as `runs`. Its answer sheet names the owner of unnamed work."""
+    owner = next((one.name for one in group if one.name and isinstance(one.item, AnswerSheet)), place)
+    return [Person(next(iter(_names(own)), owner), place, own)
+            for _, own in _grouped(group, lambda one: _key(one.name or owner))]
 
 
 def _grouped[K](work: Iterable[Work], key: Callable[[Work], K]) -> Iterable[tuple[K, list[Work]]]:

@@ -22,8 +22,7 @@ from .hand_in_files import ARCHIVE, UNSUPPORTED, Listing, Parts
 from .people import Roster, Work, identify, plain
 
 NO_WORK = "it contains no run and no answers.json"
-AMBIGUOUS = ("unnamed sheets in its folder answer a question differently, so they may be one student's or several; set "
-             "depth to the folder level that has one entry per student")
+RUN_FILES = (SPEC, EVENTS, ABOUT)
 
 
 @dataclass
@@ -40,33 +39,60 @@ class HandIns:
 
 def read_hand_ins(root: Path, depth: int | None) -> HandIns:
     """All work in a folder or archive, and whose it is."""
-    listing, found = Listing(root, lambda name: name in (SPEC, EVENTS, ABOUT) or _is_sheet(name)), HandIns()
+    listing = Listing(root, lambda name: name in RUN_FILES or _is_sheet(name))
+    runs = _run_folders(listing)
+    found = _read_work(listing, runs)
+    wrapped = _wrapper(listing, runs)
+    name = plain(wrapped or (root.resolve().name,))[0]
+    found.roster = identify(found.work, map(_place_of, found.unread), name, wrapped, depth)
+    found.work = [one for one in found.work if one in found.roster.who]
+    found.unread |= found.roster.ambiguous
+    found.unread |= dict.fromkeys(_without_work(listing, runs, found), NO_WORK)
+    return found
+
+
+def _run_folders(listing: Listing) -> set[Parts]:
+    """The folders that hold a run, whole or not."""
     entries: dict[Parts, list[str]] = defaultdict(list)
-    for parts in sorted(listing.paths):
+    for parts in listing.paths:
         entries[parts[:-1]].append(parts[-1])
-    runs = {folder for folder, names in entries.items() if is_run(names) or EVENTS in names}
-    found.unread = {parts: why for parts, why in listing.problems.items()
-                    if not (parts and parts[:-1] in runs and parts[-1] in (SPEC, EVENTS, ABOUT))}
-    for parts in sorted(runs | {parts for parts in listing.files if _is_sheet(parts[-1])}):
+    return {folder for folder, names in entries.items() if is_run(names) or EVENTS in names}
+
+
+def _read_work(listing: Listing, runs: set[Parts]) -> HandIns:
+    """Read every run and sheet. A problem with a run's file is listed once, under the run."""
+    run_files = {(*folder, name) for folder in runs for name in RUN_FILES}
+    found = HandIns(unread={parts: why for parts, why in listing.problems.items() if parts not in run_files})
+    sheets = {parts for parts in listing.files if _is_sheet(parts[-1])}
+    for parts in sorted(runs | sheets):
         try:
             found.work.append(_run(listing, parts, found) if parts in runs else _sheet(listing, parts))
         except ValueError as error:
             found.unread[parts] = str(error)
-    top = tuple(entries[()])
-    wrapped = top if root.is_file() and len(top) == 1 and top in entries and top not in runs else ()
-    packed = [parts for parts in found.unread if parts and (ARCHIVE.search(parts[-1]) or UNSUPPORTED.search(parts[-1]))]
-    found.roster = identify(found.work, [*packed, *(parts[:-1] for parts in found.unread if parts not in packed)],
-                            plain(wrapped or (root.resolve().name,))[0], wrapped, depth)
-    found.unread |= {one.parts: AMBIGUOUS for one in found.roster.ambiguous}
-    found.work = [one for one in found.work if one in found.roster.who]
-    known = [*(one.parts for one in found.work), *found.unread]
-    covered = {parts[:end] for parts in known for end in range(len(parts) + 1)}
-    found.unread |= {parts: NO_WORK for parts in sorted(listing.paths - covered) if parts[:-1] in covered
-                     and parts[:-1] not in runs and (plain(parts[:-1]) in found.roster.shelves
-                                                     or ARCHIVE.search(parts[-1]))}
-    if not known and not listing.paths:
-        found.unread[()] = NO_WORK
     return found
+
+
+def _wrapper(listing: Listing, runs: set[Parts]) -> Parts:
+    """The single folder at the top of a collected archive, or ()."""
+    tops = {parts[:1] for parts in listing.paths}
+    is_wrapped = listing.root.is_file() and len(tops) == 1 and tops != listing.paths and not tops & runs
+    return tops.pop() if is_wrapped else ()
+
+
+def _place_of(unread: Parts) -> Parts:
+    """An archive may be a hand-in itself; anything else lies in one."""
+    is_packed = unread and (ARCHIVE.search(unread[-1]) or UNSUPPORTED.search(unread[-1]))
+    return unread if is_packed else unread[:-1]
+
+
+def _without_work(listing: Listing, runs: set[Parts], found: HandIns) -> list[Parts]:
+    """The hand-ins and archives in which nothing was found."""
+    known = [*(one.parts for one in found.work), *found.unread]
+    if not known and not listing.paths:
+        return [()]
+    covered = {parts[:end] for parts in known for end in range(len(parts) + 1)}
+    beside_work = [parts for parts in listing.paths - covered if parts[:-1] in covered and parts[:-1] not in runs]
+    return [parts for parts in beside_work if plain(parts[:-1]) in found.roster.shelves or ARCHIVE.search(parts[-1])]
 
 
 def _is_sheet(name: str) -> bool:
@@ -86,7 +112,7 @@ def _sheet(listing: Listing, parts: Parts) -> Work:
 
 def _run(listing: Listing, folder: Parts, found: HandIns) -> Work:
     """Raises ValueError with the reason if the run cannot be trusted."""
-    content = {name: listing.read(parts) for name in (SPEC, EVENTS, ABOUT)
+    content = {name: listing.read(parts) for name in RUN_FILES
                if (parts := (*folder, name)) in listing.files or parts in listing.problems}
     if SPEC not in content:
         raise ValueError(f"its {SPEC} is missing")

@@ -94,8 +94,13 @@ def test_namesakes_are_told_apart_and_named_in_a_warning(tmp_path, run):
 
 
 @pytest.mark.parametrize("files, depth, people", [
-    ({"mon/ada/answers.json": sheet("Ada"), "mon/ben/answers.json": sheet("Ben"), "tue/cem/answers.json": sheet()},
-     None, ["Ada", "Ben", "tue"]),
+    ({"mon/ada/answers.json": sheet("Ada"), "mon/ben/answers.json": sheet("Ben"), "tue/cem/answers.json": sheet("Cem"),
+      "tue/dan/answers.json": sheet("Dan"), "tue/eve/answers.json": sheet()},
+     None, ["Ada", "Ben", "Cem", "Dan", "eve"]),
+    ({"ada/one/answers.json": sheet("Ada"), "ada/two/answers.json": sheet("Ada L"), "ben/answers.json": sheet()},
+     1, ["Ada / Ada L", "ben"]),
+    ({"s1/answers.json": sheet("Ada"), "s1.zip": packed({"answers.json": sheet("Ben")}, ".zip"),
+      "s2/answers.json": sheet()}, None, ["Ada", "Ben", "s2"]),
     ({"ada/one/answers.json": sheet("Ada L"), "ada/two/answers.json": sheet(question="r"), "ben/answers.json": sheet()},
      None, ["Ada L", "ben"]),
     ({"ada/one/answers.json": sheet("Ada"), "ada/two/answers.json": sheet("Ada", "6"), "ben/answers.json": sheet()},
@@ -115,9 +120,11 @@ def test_who_is_who(tmp_path, files, depth, people):
     assert fl.collect(write(tmp_path, files), depth=depth).answers.who.tolist() == people
 
 
-def test_a_folder_that_may_hold_one_student_or_two_is_unread(tmp_path):
-    files = {"mon/ada/answers.json": sheet(), "mon/ben/answers.json": sheet(answer="6"), "cem/answers.json": sheet()}
-    found = fl.collect(write(tmp_path, files))
+@pytest.mark.parametrize("suffix", ["", ".zip"])
+@pytest.mark.parametrize("one, other", [(sheet(), sheet(answer="6")), (sheet("Ada"), sheet("Ben"))])
+def test_a_folder_that_may_hold_one_student_or_two_is_unread(tmp_path, one, other, suffix):
+    files = under("mon", {"ada/answers.json": one, "ben/answers.json": other}, suffix)
+    found = fl.collect(write(tmp_path, files | {"cem/week/answers.json": sheet()}))
     assert found.points.who.tolist() == ["cem"]
     assert [Path(path).parent.name for path in found.unread] == ["ada", "ben"]
 
@@ -127,10 +134,16 @@ def test_every_hand_in_has_one_row_of_points(tmp_path, run):
     assert fl.collect(write(tmp_path, files)).points.values.tolist() == [["ada", 0, 0], ["Ben B", 1, 1]]
 
 
+def test_runs_under_an_earlier_name_add_no_row(tmp_path, run):
+    files = under("ada/runs/a", run("Ada")) | {"ada/answers.json": sheet("Ada L"), "ben/answers.json": sheet()}
+    found = fl.collect(write(tmp_path, files))
+    assert found.points.who.tolist() == ["Ada L", "ben"] and found.data.who.tolist() == ["Ada L"]
+
+
 def test_named_runs_in_a_shared_folder_are_grouped_by_name(tmp_path, run):
     for i, by in enumerate(["Ada", "Ben", "Ada"]):
-        write(tmp_path / "runs", under(f"2026-01-01T10-00-0{i}-fedavg", run(by)))
-    for root in (tmp_path, tmp_path / "runs"):
+        write(tmp_path / "lab/runs", under(f"2026-01-01T10-00-0{i}-fedavg", run(by)))
+    for root in (tmp_path, tmp_path / "lab", tmp_path / "lab/runs"):
         assert fl.collect(root).data.who.tolist() == ["Ada", "Ben"]
 
 
