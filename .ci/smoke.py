@@ -11,6 +11,7 @@ from pathlib import Path
 import nbformat
 import numpy as np
 import pandas as pd
+import torch
 from nbclient import NotebookClient
 from sklearn.datasets import load_breast_cancer
 from smoke_check import passes
@@ -77,10 +78,30 @@ def lora() -> None:
     assert any(run.save_model("adapter").rglob("adapter_config.json"))
 
 
+def has_mps() -> bool:
+    """A virtual Mac can report an Apple GPU on which every computation runs out of memory."""
+    if not torch.backends.mps.is_available():
+        return False
+    try:
+        torch.ones(512, 512, device="mps").matrix_power(2).cpu()
+    except RuntimeError as error:
+        print(f"The Apple GPU cannot be used: {error}")
+        return False
+    return True
+
+
+def doctor_on_mps() -> None:
+    subprocess.run([sys.executable, "-m", "fedlab_widgets", "doctor", "--gpu"], check=True)
+
+
 if __name__ == "__main__":
     assert Path(fl.__file__).is_relative_to(Path(sys.prefix)), "the package is not the installed one"
     os.environ["FEDLAB_CACHE"] = str(Path("cache").absolute())
     versions = [f"{name} {version(name)}" for name in ("torch", "transformers", "peft", "ipywidgets", "pandas")]
     print(f"Python {sys.version.split()[0]}", *versions, sep=", ")
     results = [passes(check) for check in (readme_and_lab, dp_sgd_and_export, backbone, lora)]
+    if has_mps():
+        results.append(passes(doctor_on_mps))
+    else:
+        print("skipped: doctor_on_mps (no Apple GPU)")
     sys.exit(not all(results))
