@@ -19,6 +19,7 @@ from ..runs.store.answer_sheet import Answered, AnswerFile, AnswerSheet, Try
 from ..widgets.kit.explain import files
 from .grading import mark_again
 from .questions import Mark, Question, find, translations
+from .stand_in import show_with_stand_in
 from .typeset import html, literal, plain
 
 SHRINK = {"width": "auto", "min_width": "0"}
@@ -303,9 +304,8 @@ class Ask(w.VBox):
         lines += [plain(text) for text in (*(text for _, text in self._told()), self._how()) if text]
         return "\n".join(lines)
 
-    def _repr_mimebundle_(self, **kwargs: Any) -> dict[str, Any]:
-        """The widget, and for a page that shows none the whole question."""
-        return {**(super()._repr_mimebundle_(**kwargs) or {}), "text/plain": repr(self)}
+    def _ipython_display_(self) -> None:
+        show_with_stand_in(self, "fl-ask", html(self.question.markdown()))
 
 
 def _now() -> datetime:

@@ -7,6 +7,7 @@ import traitlets as t
 
 from ..core.errors import BadInput
 from ..widgets.kit.explain import files
+from .stand_in import show_with_stand_in
 
 HONEST = [[3.6, 0.5], [4.4, 1.7], [2.1, 1.5], [3.3, 3.4], [1.0, 2.7], [2.3, 4.3], [4.5, 2.9], [0.3, 4.0]]
 MOST_ATTACKERS = 9   # one more than the honest clients, so that every rule can be broken
@@ -43,3 +44,6 @@ class AttackPlayground(anywidget.AnyWidget):
 
     def __repr__(self) -> str:
         return f"AttackPlayground(attackers={self.attackers})"
+
+    def _ipython_display_(self) -> None:
+        show_with_stand_in(self, "fl-playground", "Run the cell to drag an attacker's update.")

@@ -4,7 +4,6 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import ipywidgets as w
 import pytest
 
 import fedlab_widgets as fl
@@ -248,8 +247,11 @@ def test_whose_answers(ask, refused):
     refused(lambda: fl.student(5), "by = 5")
 
 
-@pytest.mark.skipif(not hasattr(w.Widget, "_repr_mimebundle_"), reason="ipywidgets 7 shortens the text")
-def test_a_page_without_widgets_gets_the_whole_question(ask):
-    shown = ask("sent")._repr_mimebundle_()
+def test_a_page_without_widgets_gets_the_whole_question(ask, monkeypatch):
+    outputs = []
+    monkeypatch.setattr("fedlab_widgets.course.stand_in.display", lambda data, raw: outputs.append(data))
+    ask("sent")._ipython_display_()
+    shown, stand_in = outputs
     assert shown["text/plain"].endswith('work as answers too.') and "c) its accuracy" in shown["text/plain"]
     assert "application/vnd.jupyter.widget-view+json" in shown
+    assert "<li>its accuracy</li>" in stand_in["text/html"] and "Only weights" not in stand_in["text/html"]
