@@ -82,6 +82,13 @@ def test_a_tagged_lesson_shows_only_what_is_tagged_and_its_questions():
         ("Next", "", ["lines"], False)]
 
 
+def test_a_folded_result_is_open():
+    content = f'<pre>a &lt; b</pre><img alt="A plot" src="data:image/png;base64,AA">{TABLE}'
+    cell = code("x", {"text/html": f"<details><summary>Result</summary>{content}</details>"})
+    assert [one[:2] for one in deck({"cells": [cell]}, asked_in)[0].shown] == [
+        ("lines", "a < b"), ("image", "data:image/png;base64,AA"), ("html", TABLE)]
+
+
 def test_a_coding_question_shows_its_starter_code():
     cells = [code("def one_round(w, numbers): return w"), code("x = 1"), code('fl.ask("one-round", one_round)')]
     assert [slide.task for slide in deck({"cells": cells}, asked_in)] == [cells[0]["source"]]

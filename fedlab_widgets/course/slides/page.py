@@ -24,8 +24,9 @@ def page(slides: list[Slide]) -> str:
     body = "\n".join(_slide(slide, i, len(slides), title, pictures) for i, slide in enumerate(slides, 1))
     return (f'<!doctype html>\n<html lang="{language()}">\n<head>\n<meta charset="utf-8">\n'
             f'<meta name="viewport" content="width=device-width">\n<title>{escape(title)}</title>\n'
-            f"<style>\n{look}</style>\n{script}</head>\n<body>\n<main>\n{body}\n</main>\n<script>\n{moves}</script>\n"
-            "</body>\n</html>\n")
+            f"<style>\n{look}</style>\n{script}</head>\n"
+            f'<body data-jp-theme-light="true">\n<main>\n{body}\n</main>\n'   # or widgets follow the system's theme
+            f"<script>\n{moves}</script>\n</body>\n</html>\n")
 
 
 def _slide(slide: Slide, number: int, of: int, title: str, pictures: dict[int, str]) -> str:
@@ -65,6 +66,8 @@ def _inline(text: str) -> str:
 def _shown(one: Shown, several: bool, pictures: dict[int, str]) -> str:
     if one.kind == "lines":
         return f"<pre>{escape(one.text)}</pre>"
+    if one.kind == "widget":
+        return f'<div class="table widget" data-state="{escape(one.text)}"></div>'
     if one.kind in ("figure", "image"):
         picture = pictures.get(id(one)) or f'<img src="{escape(one.text)}" alt="{escape(one.code)}">'
         told = f"<figcaption><code>{escape(one.code)}</code></figcaption>" if several else ""

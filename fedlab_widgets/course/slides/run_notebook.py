@@ -14,9 +14,8 @@ from typing import Any
 
 from traitlets.config import Config
 
-from .shown import shown
-
-WIDGET = "application/vnd.jupyter.widget-view+json"
+from ..stand_in import WIDGET
+from .shown import shown, unfolded
 
 
 def run_notebook(path: Path, prepared: Callable[[str], str] = str, setup: Callable[[Path], object] = str) -> dict:
@@ -31,20 +30,33 @@ def run_notebook(path: Path, prepared: Callable[[str], str] = str, setup: Callab
     written = [(cell, cell["source"], cell["outputs"]) for cell in note["cells"] if cell["cell_type"] == "code"]
     for cell, source, _ in written:
         cell["source"] = prepared(source)
+    begin = nbformat.v4.new_code_cell(f"from {__package__} import widget_pictures as _pictures\n_pictures.begin()")
+    end = nbformat.v4.new_code_cell("await _pictures.end()")
+    note["cells"] = [begin, *note["cells"], end]
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder, ipc_config() as config:
         setup(Path(folder))
         client = NotebookClient(note, timeout=None, kernel_name="python3", allow_errors=True, config=config,
                                 resources={"metadata": {"path": folder}}, on_notebook_start=_interruptible)
         asyncio.run(client.async_execute(stderr=subprocess.DEVNULL))   # the kernel's own; cells print another way
+    note["cells"].remove(begin)
+    if not any(output["output_type"] == "error" for output in end["outputs"]):   # else it says why a lab has no picture
+        note["cells"].remove(end)
     for cell, source, stored in written:
         cell["source"] = source
-        has_widget = any(WIDGET in output.get("data", ()) for output in cell["outputs"])
-        failed = any(output["output_type"] == "error" for output in cell["outputs"])
-        if has_widget and not failed and not any(one.is_picture for one in shown(cell)):
-            # A widget ends with its kernel, so show its saved picture.
-            cell["outputs"] += [output for output in stored
-                                if any(one.is_picture for one in shown({"source": source, "outputs": [output]}))]
+        if _lacks_picture(cell):
+            cell["outputs"] += [output for output in unfolded(stored) if _has_picture([output])]
     return note
+
+
+def _lacks_picture(cell: dict) -> bool:
+    """Whether the cell showed a widget that left no picture, such as a lab that waits for Start."""
+    has_widget = any(WIDGET in output.get("data", ()) for output in cell["outputs"])
+    failed = any(output["output_type"] == "error" for output in cell["outputs"])
+    return has_widget and not failed and not _has_picture(cell["outputs"])
+
+
+def _has_picture(outputs: list[dict]) -> bool:
+    return any(one.is_picture for one in shown({"source": "", "outputs": outputs}))
 
 
 @contextmanager

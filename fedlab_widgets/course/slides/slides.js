@@ -33,6 +33,18 @@ function fill() {
   main.style.transform = `translate(${(innerWidth - 1280 * size) / 2}px, ${(innerHeight - 720 * size) / 2}px) scale(${size})`;
 }
 
+// A widget that draws itself needs no kernel, only a model that holds its state. Clicks on it do not turn the page.
+async function draw(el) {
+  const state = JSON.parse(el.dataset.state), listeners = [];
+  const model = { get: (name) => state[name], on: (_, listener) => listeners.push(listener), off() {}, send() {}, save_changes() {},
+    set(name, value) { state[name] = value; listeners.forEach((listener) => listener()); } };
+  document.head.append(Object.assign(document.createElement("style"), { textContent: state._css }));
+  const module = await import(`data:text/javascript;charset=utf-8,${encodeURIComponent(state._esm)}`);
+  module.default.render({ model, el });
+  el.addEventListener("click", (event) => event.stopPropagation());
+  new ResizeObserver(() => fit(el.closest("section"))).observe(el);
+}
+
 const keys = { ArrowRight: on, ArrowDown: on, PageDown: on, " ": on, Enter: on, ArrowLeft: () => show(at - 1),
   ArrowUp: () => show(at - 1), PageUp: () => show(at - 1), Home: () => show(0), End: () => show(slides.length - 1) };
 
@@ -48,4 +60,5 @@ addEventListener("resize", fill);
 document.documentElement.classList.add("moves");
 fill();
 slides.forEach(fit);
+document.querySelectorAll(".widget").forEach(draw);
 show(parseInt(location.hash.slice(1)) - 1 || 0);
