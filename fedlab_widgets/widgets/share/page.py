@@ -158,7 +158,8 @@ def page_content(runs: Sequence[StoredRun], menus: Sequence[Menu], notes: Sequen
 
 def _chosen(menus: Sequence[Menu], run: int) -> str:
     """A run's name on a page with menus."""
-    return ", ".join(menu.options[menu.chosen[run]] for menu in menus if len(menu.options) > 1)
+    options = [(menu, menu.options[menu.chosen[run]]) for menu in menus if len(menu.options) > 1]
+    return ", ".join(f"{menu.label}: {option}" if menu.is_slider else option for menu, option in options)
 
 
 def _warnings(runs: Sequence[StoredRun], names: Sequence[str]) -> list[str]:

@@ -13,6 +13,7 @@ from ..lab.plotted_run import PlottedRun
 MAX_PAIRS = 60  # of a run and a reference, besides each run's usual one
 MAX_EARLIER = 90  # rounds before the last, of all runs together
 WIDTH = 760
+NARROW_WIDTH = 380  # on a phone, which has no room for a reference
 
 
 def saved_rates(runs: Sequence[PlottedRun], references: Sequence[Sequence[int]]) -> list[list[dict[str, Any]]]:
@@ -23,11 +24,12 @@ def saved_rates(runs: Sequence[PlottedRun], references: Sequence[Sequence[int]])
     further, earlier = MAX_PAIRS // len(runs), MAX_EARLIER // len(runs)
     return [
         [
-            {"against": other, "round": round, "criterion": criterion, "html": html}
+            {"against": other, "round": round, "criterion": criterion, "html": html, "narrow": width < WIDTH}
             for criterion in [key for key, *_ in run.criteria] or ["parity"]
             if len(run.groups) > 1 and run.rows
             for other, round in _views(run, others[: 1 + further], earlier)
-            if (html := disparity_picture(run, round, criterion, None if other is None else runs[other], WIDTH))
+            for width in ((WIDTH, NARROW_WIDTH) if other is None else (WIDTH,))
+            if (html := disparity_picture(run, round, criterion, None if other is None else runs[other], width))
         ]
         for run, others in zip(runs, references, strict=True)
     ]

@@ -52,7 +52,8 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, styl
   }
   if (menus.length > 1 && menus[0].key !== "run") offer(translate("Run"), everyRun.map((i) => [nameOf(i, menus), () => i]));
   against.value = compares ? "0" : "";
-  against.addEventListener("change", () => replay());
+  const narrow = matchMedia("(width < 600px)");
+  [against, narrow].forEach((source) => source.addEventListener("change", () => replay()));
   const whyNot = (rival) => {
     if (rival === undefined) return "";
     if (rival === shown) return translate("No comparison: this is the run to compare with.");
@@ -60,7 +61,8 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, styl
     return runs[rival].rounds ? "" : translate("No comparison: the run to compare with did not finish a round.");
   };
 
-  const chosenRival = () => (reference === null ? rivals[against.value]?.() : [reference].find((run) => run !== shown));
+  const chosenRival = () => (reference === null ? rivals[against.value]?.()
+    : [reference].find((run) => run !== shown && runs[run].data === runs[shown].data));
 
   const inputs = menus.map((menu, i) => makeMenu(menu, `menu-${i}`, (value) => {
     const before = shown;
@@ -99,7 +101,8 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, styl
       all.push([{ op: "rounds", run: all[0][0].run.number, rounds: [], missing: translate("The run ended before its first evaluation.") }]);
     }
     const { number, criterion: shownCriterion } = all[0][0].run;
-    model.set("rates", runs[shown].rates.filter((each) => each.criterion === shownCriterion).map((each) => ({ ...each, run: number })));
+    const rates = runs[shown].rates.filter((each) => each.criterion === shownCriterion && each.narrow === narrow.matches);
+    model.set("rates", rates.map((each) => ({ ...each, run: number })));
     all.forEach((message) => model.emit("msg:custom", ...message));
     inputs.forEach((input, i) => input.show(menus[i].chosen[shown]));
     const run = runs[shown], unfinished = run.status === "failed" ? translate("This run failed; rounds completed: {rounds}.", run)

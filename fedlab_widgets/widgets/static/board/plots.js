@@ -73,7 +73,8 @@ function convergence(st, env) {
   const marked = () => env.view.now.clients[(st.run.ids || []).indexOf(env.marked)];
   const data = (v) => [withWorst() ? v.now.worst_client : null, curves()[1] && v.now[curves()[1].field], v.now[lead().field]]
     .map((ys) => ys || v.now.x.map(() => null));
-  const leadName = () => (curves()[1] ? lead().label : st.run.name || translate("test set"));
+  const hasSecond = () => curves()[1] && (underWay(st) || recorded(env.view.now[curves()[1].field]));
+  const leadName = () => (hasSecond() ? lead().label : st.run.name || translate("test set"));
   function constantName() {
     if (!st.run.metric) return translate("majority class");
     return st.run.metric.kind === "language" ? translate("before training") : translate("constant prediction");
@@ -92,7 +93,7 @@ function convergence(st, env) {
       if (onPrimary() && marked()) line(u, g, env.view.now.x, marked(), p().fg, 2, []);
     }),
     legend: ({ now }) => [{ name: leadName(), ...LEAD, ys: now[lead().field] },
-      curves()[1] && { name: curves()[1].label, colour: "fg", width: 1.3, dash: [6, 3], ys: now[curves()[1].field],
+      hasSecond() && { name: curves()[1].label, colour: "fg", width: 1.3, dash: [6, 3], ys: now[curves()[1].field],
         format: (v) => valueOf(curves()[1], v) },
       withWorst() && { name: translate("worst client (validation)"), ...LEAD, width: 1, ys: now.worst_client },
       onPrimary() && marked() && { name: st.clientName(st.run.ids.indexOf(env.marked)), colour: "fg", width: 2, ys: marked() },
