@@ -23,7 +23,7 @@ def as_mathml(latex: str, options: dict[str, bool]) -> str:
 
 
 MARKDOWN = MarkdownIt("commonmark", {"html": False}).enable("table")
-MARKDOWN.use(dollarmath_plugin, allow_labels=False, allow_digits=False, renderer=as_mathml)
+MARKDOWN.use(dollarmath_plugin, allow_labels=False, allow_digits=False, double_inline=True, renderer=as_mathml)
 MARKDOWN.use(amsmath_plugin, renderer=lambda latex: as_mathml(latex, {"display_mode": True}))
 # Lists, tables and formulas read well as they are typed, and a choice such as "> 5" is no quotation.
 STYLES = MarkdownIt("zero").enable(["fence", "backticks", "emphasis", "escape", "newline"])
@@ -34,6 +34,8 @@ def html(text: str, picture: Callable[[str], str] = str) -> str:
 
     >>> html("*One* `2**3` <b>")
     '<p><em>One</em> <code>2**3</code> &lt;b&gt;</p>'
+    >>> "$" in html("The mean is\\n$$w / 2$$")
+    False
     """
     blocks = MARKDOWN.parse(text)
     for token in (token for block in blocks for token in block.children or ()):
