@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import random
 import sys
 from contextlib import redirect_stderr
 from datetime import datetime
@@ -178,8 +177,7 @@ class Ask(w.VBox):
             return w.VBox([w.HTML(translate("Tick all that apply.")), *self.ticks,
                            w.HBox([self.check])]).add_class("fl-ticks")
         if question.choices:
-            order = random.Random(question.name).sample(self.choices, len(self.choices))
-            return w.HBox(order if question.shuffle else self.choices).add_class("fl-choices")
+            return w.HBox(question.in_order(self.choices)).add_class("fl-choices")
         return w.HBox([self.field, w.HTML(question.unit), self.check]).add_class("fl-number")
 
     def _checked(self) -> None:

@@ -5,10 +5,11 @@ from __future__ import annotations
 import difflib
 import glob
 import math
+import random
 import re
 import textwrap
 import tomllib
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
@@ -215,6 +216,10 @@ class Question(BaseModel):
             raise ValueError(f"check = {self.check!r} is not a function in {file}")
         return check
 
+    def in_order[T](self, choices: Sequence[T]) -> Sequence[T]:
+        """The choices, or their buttons, in the order in which students see them."""
+        return random.Random(self.name).sample(choices, len(choices)) if self.shuffle and not self.several else choices
+
     def markdown(self) -> str:
         """The question and its choices, without hints or answer, as a lesson stores it for those who only read it."""
         asked = self.question
@@ -222,7 +227,7 @@ class Question(BaseModel):
             asked += f" *({self.unit})*"
         if self.several:
             asked += f" {translate('Tick all that apply.')}"
-        choices = "\n".join(f"- {choice}" for choice in self.choices)
+        choices = "\n".join(f"- {choice}" for choice in self.in_order(self.choices))
         return textwrap.indent(f"{asked}\n\n{choices}".strip(), "> ", lambda line: True)
 
     def solved(self) -> str:

@@ -19,7 +19,7 @@ from .theme import INK, SOFT
 ZOOM = 1.13   # of the stage, so that three plots fit beside it
 WIDTH, HEIGHT = round(ZOOM * style.WIDTH), round(ZOOM * style.HEIGHT)
 PLOT, LEFT, NAMES = 380, 48, 200   # the widths of a plot, of its left margin, and of the names beside it
-TOTAL_WIDTH = WIDTH + PLOT + NAMES + 32
+PLOT_HEIGHT = 270                  # without the stage
 ROW = 14
 
 
@@ -35,18 +35,18 @@ class Panel(NamedTuple):
 
 
 def overview(stage: Sequence[str], rounds: Axis, panels: Sequence[Panel]) -> str:
-    """The document, from the stage's fragments. It is white, because an image cannot follow the page's theme."""
-    step, plots = (HEIGHT - 16) // len(panels), ""
+    """The document, from the stage's fragments, if any. It is white, because an image cannot follow a theme."""
+    left, height = (WIDTH, HEIGHT) if stage else (0, PLOT_HEIGHT * len(panels))
+    width, step, plots = left + PLOT + NAMES + 32, (height - 16) // len(panels), ""
     for i, panel in enumerate(panels):
         x = replace(rounds, title="", ticks=None if panel is panels[-1] else ())
-        plots += f'<g transform="translate({WIDTH + 26} {8 + i * step})">{_panel(panel, x, step)}</g>'
-    plots += f'<text x="{WIDTH + PLOT + 56}" y="{12 + step * len(panels)}" fill="{SOFT}">{escape(rounds.title)}</text>'
-    return (f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {TOTAL_WIDTH} {HEIGHT + 16}" color="{INK}" '
-            f'fill="currentColor" font-family="Helvetica,Arial,sans-serif" font-size="13"><style>{style.STYLE}</style>'
-            '<rect width="100%" height="100%" rx="16" fill="#fff"/>'
-            f'<g class="fl-federation" transform="translate(8 8) scale({ZOOM})">'
-            f'<rect class="panel" width="{style.WIDTH}" height="{style.HEIGHT}" rx="12"/>{"".join(stage)}</g>'
-            f"{printable(plots)}</svg>")
+        plots += f'<g transform="translate({left + 26} {8 + i * step})">{_panel(panel, x, step)}</g>'
+    plots += f'<text x="{left + PLOT + 56}" y="{12 + step * len(panels)}" fill="{SOFT}">{escape(rounds.title)}</text>'
+    staged = (f'<style>{style.STYLE}</style><g class="fl-federation" transform="translate(8 8) scale({ZOOM})">'
+              f'<rect class="panel" width="{style.WIDTH}" height="{style.HEIGHT}" rx="12"/>{"".join(stage)}</g>')
+    return (f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" viewBox="0 0 {width} {height + 16}" '
+            f'color="{INK}" fill="currentColor" font-family="Helvetica,Arial,sans-serif" font-size="13">'
+            f'<rect width="100%" height="100%" rx="16" fill="#fff"/>{staged if stage else ""}{printable(plots)}</svg>')
 
 
 def _panel(panel: Panel, x: Axis, height: int) -> str:

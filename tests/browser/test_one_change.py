@@ -9,7 +9,8 @@ import pytest
 
 from fedlab_widgets.course import folder
 
-from ..regenerate.labs import LABS, statements_of
+from ..regenerate.labs import LABS
+from ..website.cells import statements_of
 from ..widgets.data.test_code_for_files import CSV
 from .page import OUT_OF_SIGHT, POSITION, RUN_NAME, UNREADABLE
 from .test_axe import NAMELESS, serious

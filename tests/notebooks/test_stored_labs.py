@@ -12,7 +12,9 @@ from ..regenerate.labs import LABS
 
 @pytest.mark.slow
 @pytest.mark.parametrize("path, index", LABS, ids=[f"{path.stem}-{index}" for path, index in LABS])
-def test_a_lab_stores_its_stage(path, index):
-    [output] = nbformat.read(path, as_version=4).cells[index].outputs
+def test_a_lab_stores_its_picture(path, index):
+    cell = nbformat.read(path, as_version=4).cells[index]
+    [output] = cell.outputs
     image = re.search(r'<img [^>]*src="data:image/svg\+xml;base64,([^"]+)"', output.data["text/html"])
-    assert ElementTree.fromstring(b64decode(image[1])).find(".//*[@class='fl-federation']") is not None
+    has_stage = ElementTree.fromstring(b64decode(image[1])).find(".//*[@class='fl-federation']") is not None
+    assert has_stage == ("views=" not in cell.source or '"stage"' in cell.source)

@@ -8,6 +8,7 @@ from pathlib import Path
 import nbformat
 
 from fedlab_widgets.course.folder import notebooks
+from fedlab_widgets.widgets.lab import open_labs
 
 from ..website.cells import lab_of
 from .environment import COURSE, isolated, language_of
@@ -27,6 +28,7 @@ def store_lab(path: Path, index: int) -> None:
     asyncio.run(lab.wait(600))
     note.cells[index].outputs = [nbformat.v4.new_output("display_data", lab._saved.picture())]
     lab.retire()
+    open_labs._OPEN.clear()   # or the next lab would take over its runs
     nbformat.write(note, path)
 
 

@@ -24,8 +24,9 @@ from .outputs import image_output, printed_output, table_output
 from .questions import NAMES
 
 WIDGET = "application/vnd.jupyter.widget-view+json"
+OUTPUT = ".jp-OutputArea-output"
 PLOTLY = "application/vnd.plotly.v1+json"
-CAPTION = "*A picture. Run the cell for the interactive version.*"
+CAPTION = {"en": "*A picture. In Jupyter, it is interactive.*", "de": "*Ein Bild. In Jupyter ist es interaktiv.*"}
 SUMMARY = {"en": "Result (open after answering)", "de": "Ergebnis (erst nach dem Antworten öffnen)"}
 
 
@@ -36,8 +37,10 @@ def framed(png: bytes) -> NotebookNode:
     return image_output(small_png(image) if saved.tell() > 30_000 else saved.getvalue())
 
 
-def pictured(output: dict, page: Page, shown: Locator) -> list[NotebookNode]:
+def pictured(output: dict, page: Page, shown: Locator, language: str) -> list[NotebookNode]:
     data = output["data"]
+    if "fl-what-if-still" in "".join(data.get("text/html", "")):   # it is hidden beneath the live panel
+        return []
     drawing = shown.locator(".js-plotly-plot, .fl-playground, .fl-chart, canvas, img, svg").first
     if WIDGET not in data:   # a widget may be all text
         drawing.wait_for(timeout=120_000)
@@ -47,7 +50,7 @@ def pictured(output: dict, page: Page, shown: Locator) -> list[NotebookNode]:
     picture = framed((drawing if is_whole else shown).screenshot())
     label = re.search(r'aria-label="([^"]+)"', "".join(data.get("text/html", "")))
     picture.data["text/plain"] = label[1] if label else "Picture of the cell's output"
-    return [picture, new_output("display_data", {"text/markdown": CAPTION})] if WIDGET in data else [picture]
+    return [picture, new_output("display_data", {"text/markdown": CAPTION[language]})] if WIDGET in data else [picture]
 
 
 def without_style(html: str) -> str:
@@ -59,7 +62,7 @@ def without_style(html: str) -> str:
     return str(soup)
 
 
-def static(output: dict, page: Page, shown: Locator) -> list[NotebookNode]:
+def static(output: dict, page: Page, shown: Locator, language: str) -> list[NotebookNode]:
     """What is kept of an output, which the page shows in `shown`."""
     if output["output_type"] == "stream":
         return [printed_output(output)] if output["name"] == "stdout" else []
@@ -68,7 +71,7 @@ def static(output: dict, page: Page, shown: Locator) -> list[NotebookNode]:
     if text in ("Output()", "") and PLOTLY not in data:
         return []   # what is left of a progress bar
     if {WIDGET, PLOTLY, "image/png", "image/svg+xml"} & {*data} or re.search(r"<(svg|img)\b", html):
-        return pictured(output, page, shown)
+        return pictured(output, page, shown, language)
     if html.startswith("<div>") and 'class="dataframe"' in html:
         return [table_output(html)]
     return [new_output("display_data", {"text/html": without_style(html)} if html else {"text/plain": text})]
@@ -90,7 +93,7 @@ def folded(outputs: list[NotebookNode], language: str) -> NotebookNode:
 
 
 def store_outputs(path: Path, notebook: Callable[..., Page]) -> None:
-    note, errors = nbformat.read(path, as_version=4), []
+    note, language, errors = nbformat.read(path, as_version=4), language_of(path), []
     page = notebook(path.stem, [""], width=960, height=1100, run=False)
     page.page.evaluate("() => window.jupyterapp.shell.collapseLeft()")
     for cell in note.cells:
@@ -102,9 +105,9 @@ def store_outputs(path: Path, notebook: Callable[..., Page]) -> None:
             continue
         shown = page.page.locator(".jp-Cell.jp-mod-active .jp-OutputArea").first.locator("> .jp-OutputArea-child")
         cell.outputs = [kept for i, output in enumerate(outputs)
-                        for kept in static(output, page, shown.nth(i).locator(".jp-OutputArea-output").first)]
+                        for kept in static(output, page, shown.nth(i).locator(OUTPUT).first, language)]
         if cell.outputs and "folded" in cell.metadata.get("tags", ()):
-            cell.outputs = [folded(cell.outputs, language_of(path))]
+            cell.outputs = [folded(cell.outputs, language)]
     nbformat.write(note, path)
     assert not errors, errors
     assert not page.broken and not page.outside

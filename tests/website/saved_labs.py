@@ -5,6 +5,7 @@ import multiprocessing
 import os
 import re
 import tempfile
+import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from contextlib import chdir
@@ -19,7 +20,7 @@ import torch
 from nbformat import NotebookNode
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.language import numerals, translate
+from fedlab_widgets.core.language import language, numerals, translate
 from fedlab_widgets.runs.store.stored_run import StoredRun
 from fedlab_widgets.widgets.kit.explain import STATIC, files
 from fedlab_widgets.widgets.lab.boundary import Boundary
@@ -137,7 +138,8 @@ def lab_page(lab: WaitingLab, values: Values, code: str) -> str:
     views = lab.keywords.get("views")
     content["only"] = views
     content["traits"]["inside"] = lab.keywords.get("round_picture", False)
-    content["notesTitle"] = translate("All settings")
+    content["traits"]["controls"] |= {"roles": False}  # as in a lesson, which suggests no other dataset
+    content["notesTitle"] = {"en": "Settings and notes", "de": "Einstellungen und Hinweise"}[language()]
     content["planeTitle"] = translate("Decision boundary")
     for recorded, run in zip(content["runs"], runs.values(), strict=True):
         recorded |= own_pictures(run, views)
@@ -158,6 +160,7 @@ def playground_page(widget: fl.AttackPlayground) -> str:
 
 def page_of(widget: Widget) -> str:
     torch.set_num_threads(1)
+    warnings.simplefilter("ignore", UserWarning)  # a run's warnings are among the notes of its page
     os.environ["FEDLAB_LANGUAGE"] = widget.language
     with tempfile.TemporaryDirectory() as folder, chdir(folder), patch.object(fl, "Lab", WaitingLab):
         shown, _ = run_last(widget.cells)

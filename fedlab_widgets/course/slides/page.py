@@ -48,7 +48,8 @@ def _asked(question: Question, task: str) -> str:
     """The question with its choices; the answer is there, and hidden until it is asked for."""
     right = question.right if question.choices else ()
     button = f'<button type="button">{translate("Show me")}</button>' if question.has_key or question.explain else ""
-    choices = "".join(f'<li{" class=right" * (choice in right)}>{_inline(choice)}</li>' for choice in question.choices)
+    choices = "".join(f'<li{" class=right" * (choice in right)}>{_inline(choice)}</li>'
+                      for choice in question.in_order(question.choices))
     if question.check:
         answer = f"<pre>{escape(question.solved())}</pre>" if question.solution else ""
     else:

@@ -13,12 +13,14 @@ from ...core.data.headline import Headline
 from ...core.errors import BadInput
 from ...core.language import numerals, translate, translate_label
 from ...core.text import size, without_folders
+from ...disparity.rates_chart import rates_html
 from ...drawing.chart import DASHES, Axis, Band, Line, Mark, last_of
-from ...drawing.overview import TOTAL_WIDTH, Panel, overview
+from ...drawing.overview import Panel, overview
 from ...drawing.stage.stage import Stage
 from ...drawing.svg import as_images, img
 from ...drawing.view_html import page
 from ...runs.figures import over_rounds
+from ...runs.figures.group_rates import panel_of
 from ...runs.privacy.privacy_guarantees import guarantees_of
 from ...runs.report.federation_history import FederationHistory
 from ...runs.report.headline_metric import formatted, headline_of
@@ -32,35 +34,55 @@ from ..state.settings.trial import TRAINING, USUAL
 if TYPE_CHECKING:
     from ...studies.sweep_results import Sweep
 
-# A page without the lab would otherwise begin with "model not found".
+PLOTS = ("convergence", "disparity", "communication")
 OTHER_RUNS = ("soft", "green", "purple", "sky")   # warm colours are for the kinds of disparity
+# A page without the lab would otherwise begin with "model not found".
 STYLE = "<style>.jp-OutputArea:has(.fedlab-still):not(:has(.fedlab-lab)) .jupyter-widgets{display:none}</style>"
 
 
 def still(runs: Sequence[tuple[str, StoredRun]], views: Sequence[str] | None = None) -> dict[str, str]:
     """A MIME bundle of the first run's last round, beside the other named runs. Empty without an evaluation.
 
-    It has the stage, and the plots among the `views`; all of them if those name none.
+    It has the `views`, or else the stage and all plots.
     """
-    if not runs or all(row.get(runs[0][1].metric) is None for row in runs[0][1].rows):
+    if not runs or not any(row.get(name) is not None for row in runs[0][1].rows
+                           for name in (runs[0][1].metric, "mean_client")):
         return {}
     name, run = runs[0]
-    history, last = FederationHistory(run.experiment), run.rows[-1]["round"]
+    wanted = views if {*PLOTS} & {*(views or ())} else ("stage", *PLOTS)
+    own_views = as_images(page(run.views)) if "disparity" in wanted else ""
+    # Asked for by name, the disparity has the room for its large picture.
+    large = (_rates(run) or own_views) if wanted is views and "disparity" in wanted else ""
+    plots = {"convergence": _convergence(runs), "disparity": _disparity(run), "communication": _communication(run)}
+    panels = {view: panel for view, panel in plots.items() if panel and view in wanted}
+    said = [f"{p.title}: {p.label} {p.value}." for p in panels.values() if p.value]
+    marks, summary = _stage(run) if "stage" in wanted else ([], "")
+    if large and not marks:
+        panels.pop("disparity", None)
+    about = " ".join([summary, *said]).strip()
+    rounds = Axis.between(run.rows[0]["round"], run.rows[-1]["round"], translate("Round"), True)
+    picture = img(overview(marks, rounds, [*panels.values()]), f'alt="{escape(about)}"') if panels else ""
+    title = translate("Saved picture of the last run, {name}.", name=name)
+    return {"text/plain": f"{title} {about}", "text/html": (
+        f'<div class="fedlab-still tex2jax_ignore mathjax_ignore">{STYLE}{picture}{large}<p><b>{escape(title)}</b> '
+        f'{"<br>".join(map(escape, _caption(run)))}</p>{"" if large else own_views}</div>')}
+
+
+def _stage(run: StoredRun) -> tuple[Sequence[str], str]:
+    """The marks of the last round, and what they show."""
+    history = FederationHistory(run.experiment)
     for event in run.events:
         history.hear(event)
-    federation, exchange = history.at(last)
+    federation, exchange = history.at(run.rows[-1]["round"])
     stage = Stage(federation)
-    plots = {"convergence": _convergence(runs), "disparity": _disparity(run), "communication": _communication(run)}
-    chosen = [panel for view, panel in plots.items() if panel and view in (views or ())]
-    panels = chosen or [panel for panel in plots.values() if panel]
-    image = overview(stage.marks(exchange),
-                     Axis.between(run.rows[0]["round"], last, translate("Round"), True), panels)
-    said = " ".join([stage.summary(exchange), *(f"{p.title}: {p.label} {p.value}." for p in panels if p.value)])
-    title = translate("Saved picture of the last run, {name}.", name=name)
-    picture = img(image, f'width="{TOTAL_WIDTH}" alt="{escape(said)}"')
-    return {"text/plain": f"{title} {said}", "text/html": (
-        f'<div class="fedlab-still tex2jax_ignore mathjax_ignore">{STYLE}{picture}<p><b>{escape(title)}</b> '
-        f'{"<br>".join(map(escape, _caption(run)))}</p>{as_images(page(run.views))}</div>')}
+    return stage.marks(exchange), stage.summary(exchange)
+
+
+def _rates(run: StoredRun) -> str:
+    try:
+        return as_images(rates_html([panel_of(run.experiment, run.events)]))
+    except BadInput:   # no groups, or no classes
+        return ""
 
 
 def still_of_curves(sweeps: Mapping[str, Sweep]) -> dict[str, str]:
@@ -92,6 +114,8 @@ def _convergence(runs: Sequence[tuple[str, StoredRun]]) -> Panel:
     own = replace(_line(run, headline, name), width=3, colour="blue")
     lines = [replace(_line(other, headline, called, max(own.x, default=0)), width=1.6, colour=colour, dash=dash)
              for (called, other), colour, dash in zip(others, cycle(OTHER_RUNS), cycle(DASHES[1:]))] + [own]
+    if headline.beside and (second := _line(run, headline.beside, translate(headline.beside.label))).x[1:]:
+        lines.insert(0, replace(second, width=1.2, dash=DASHES[1]))
     y = Axis.around([value for line in lines for value in line.y], percent=headline.scale == "percent")
     branches = [Line([point.round] * 2, y.limits, 1, colour="soft") for point in run.branch_points]
     return Panel(translate_label("Convergence"), summary.label, summary.value, summary.note, y, branches + lines)
@@ -116,12 +140,13 @@ def _disparity(run: StoredRun) -> Panel | None:
 
 def _spread(run: StoredRun, label: str, value: str, note: str) -> Panel:
     percent = PrimaryMetric.of(run.events).in_percent
-    worst, best = (_line(run, Headline(column, "", scale="percent" if percent else "number"), name) for column, name in
-                   (("worst_client", translate("worst client")), ("best_client", translate("best client"))))
+    names = {"worst": translate("worst client"), "best": translate("best client"), "mean": translate("mean")}
+    worst, best, mean = (_line(run, Headline(f"{which}_client", "", scale="percent" if percent else "number"), name)
+                         for which, name in names.items())
     marks: list[Mark] = []
     if label and worst.x and worst.x == best.x:
         marks = [Band(worst.x, worst.y, best.y, colour="sky", opacity=0.25), replace(best, colour="blue", width=1.2),
-                 replace(worst, colour="blue", width=3)]
+                 replace(mean, width=1.2, dash=DASHES[1]), replace(worst, colour="blue", width=3)]
     y = Axis.around([*worst.y, *best.y], percent=percent)
     return Panel(translate("Spread across clients"), label, value, note, y, marks)
 

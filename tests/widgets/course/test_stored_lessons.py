@@ -12,6 +12,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.course.diagram import DIAGRAMS
 from fedlab_widgets.course.questions import find
 from fedlab_widgets.course.teacher import asked_in
+from fedlab_widgets.course.typeset import plain
 
 COURSE = Path(__file__).parents[3] / "notebooks"
 LESSONS = sorted([*COURSE.glob("[0-9][0-9]_*.ipynb"), *COURSE.glob("de/*.ipynb")])
@@ -58,6 +59,17 @@ def test_the_text_of_a_question_does_not_depend_on_its_answer(texts):
     other = question.model_copy(update={"answer": ("the labels",), "hints": (), "explain": ""})
     assert question.markdown() == other.markdown()
     assert re.findall(r"^> - (.+)$", question.markdown(), re.M) == [*question.choices]
+
+
+def test_a_shuffled_question_is_stored_in_the_order_of_its_buttons(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    shuffled = [question for path in LESSONS[-4:-1] for cell in cells(path) for question in asked_in(cell["source"])
+                if question.shuffle]
+    listed = [re.findall(r"^> - (.+)$", question.markdown(), re.M) for question in shuffled]
+    assert any(choices != [*question.choices] for choices, question in zip(listed, shuffled, strict=True))
+    for choices, question in zip(listed, shuffled, strict=True):
+        buttons = fl.ask(question.name)._controls().children
+        assert [button.description for button in buttons] == [*map(plain, choices)]
 
 
 @pytest.mark.slow
