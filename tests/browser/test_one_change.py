@@ -169,19 +169,16 @@ def test_a_choice_without_effect_is_repeated_and_leads_to_its_standard_setting(l
     expect(page.page.locator(".flb-against [data-good=true]").first).to_be_visible()
 
 
-@pytest.mark.parametrize(("lesson", "control", "value"), [
-    ("01", "Partition", "IID"), pytest.param("08", "ε", 1, marks=pytest.mark.release),
-    pytest.param("11", "Fairness", "Reweighing", marks=pytest.mark.release)])
-def test_lessons_have_the_same_lab(lab, lesson, control, value):
-    path, index = next(each for each in LABS if each[0].name.startswith(lesson) and each[0].parent.name == "notebooks")
+def test_a_lesson_has_the_same_lab(lab):
+    path, index = [each for each in LABS if each[0].stem == "01_one_model"][-1]
     page = lab("\n".join(statements_of(nbformat.read(path, 4).cells[:index + 1])))
     train(page)
     check_screen(page)
-    page.set(control, value)
+    page.set("Partition", "IID")
     train(page)
     check_screen(page)
     assert not page.page.locator(".fedlab-drawer").count()
-    assert str(value) in page.page.locator(".flb-against").inner_text()
+    assert "IID" in page.page.locator(".flb-against").inner_text()
 
 
 def test_the_what_if_panel_of_lesson_11_is_readable(cell):

@@ -43,16 +43,18 @@ STYLE = "<style>.jp-OutputArea:has(.fedlab-still):not(:has(.fedlab-lab)) .jupyte
 def still(runs: Sequence[tuple[str, StoredRun]], views: Sequence[str] | None = None) -> dict[str, str]:
     """A MIME bundle of the first run's last round, beside the other named runs. Empty without an evaluation.
 
-    It has the `views`, or else the stage and all plots.
+    It has the `views`, by default the stage and all plots, and at least one plot.
     """
     if not runs or not any(row.get(name) is not None for row in runs[0][1].rows
                            for name in (runs[0][1].metric, "mean_client")):
         return {}
     name, run = runs[0]
-    wanted = views if {*PLOTS} & {*(views or ())} else ("stage", *PLOTS)
+    wanted = views or ("stage", *PLOTS)
+    if {*PLOTS}.isdisjoint(wanted):
+        wanted = ("stage", "convergence")
     own_views = as_images(page(run.views)) if "disparity" in wanted else ""
     # Asked for by name, the disparity has the room for its large picture.
-    large = (_rates(run) or own_views) if wanted is views and "disparity" in wanted else ""
+    large = (_rates(run) or own_views) if "disparity" in (views or ()) else ""
     plots = {"convergence": _convergence(runs), "disparity": _disparity(run), "communication": _communication(run)}
     panels = {view: panel for view, panel in plots.items() if panel and view in wanted}
     said = [f"{p.title}: {p.label} {p.value}." for p in panels.values() if p.value]
