@@ -206,6 +206,7 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
         else:
             text = source.read_text(encoding="utf-8")
             pages[page] = relink(link_public_names(text) if page == "gallery/recipes.md" else text, source, page)
+    sys.path.insert(0, str(ROOT))   # for the workers; MkDocs resets the path once it has loaded this file
     for page, text in (pages | pages_of(widgets)).items():
         files.append(File.generated(config, page, content=text))
 
