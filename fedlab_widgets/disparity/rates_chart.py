@@ -334,7 +334,7 @@ def _bar(panel: Panel, area: _Area) -> Iterator[Mark]:
     if all(panel.bits[atom] <= panel.bits.get(f"{atom}_hi", math.nan) + 1e-9 for atom in ATOMS):
         starts, texts = [area.left], [translate("could be chance")]
     yield Label((area.left, y), translate("bits"), "end", (-5, 0), colour="soft")
-    widths = [(text_width(text, 1.15 * FONT) + 8) / area.wide for text in texts]
+    widths = [(text_width(text, 1.3 * FONT) + 8) / area.wide for text in texts]
     for start, text in zip(_spread(starts, widths, area.left + 1 + area.labels / area.wide), texts, strict=True):
         yield Label((start, y), text, "start", (0, -16))
 

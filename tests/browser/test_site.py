@@ -1,6 +1,5 @@
 """The built site in a browser without a kernel. Every commit builds two lessons' widgets, and a release all of them."""
 
-import asyncio
 import re
 from contextlib import ExitStack
 from pathlib import Path
@@ -14,6 +13,7 @@ from fedlab_widgets.course.teacher import asked_in
 from fedlab_widgets.course.typeset import plain
 
 from ..website.cells import lab_of
+from ..website.saved_labs import WaitingLab
 
 expect = pytest.importorskip("playwright.sync_api").expect
 from ..website.browsing import build, choose, controls, options, served, widgets  # noqa: E402
@@ -74,13 +74,13 @@ def scrolls_sideways(root):
 
 def test_a_slider_shows_the_runs_that_the_lesson_trains(visit, site, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(fl, "Lab", WaitingLab)
     cells = cells_of(PLAYED)
     opener = next(i for i, cell in enumerate(cells) if "site" in cell.metadata)
     [(setting, values)] = cells[opener].metadata.site.items()
     lab = lab_of(cells[: opener + 1])
     lab.control(setting).value = values[-1]
-    asyncio.run(asyncio.wait_for(lab.wait(), 300))
-    history = lab.run.history
+    history = fl.run(lab.experiment, tmp_path / "run", progress=False).history
     lab.retire()
 
     widget = next(widgets(visit(site, f"course/{PLAYED}/")))

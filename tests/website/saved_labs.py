@@ -12,6 +12,7 @@ from contextlib import chdir
 from functools import cache
 from hashlib import sha256
 from itertools import product
+from operator import itemgetter
 from pathlib import Path
 from typing import Any, NamedTuple
 from unittest.mock import patch
@@ -20,12 +21,14 @@ import torch
 from nbformat import NotebookNode
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.language import language, numerals, translate
+from fedlab_widgets.core.language import language, numerals, translate, translate_label
+from fedlab_widgets.experiments.labels import method_label
 from fedlab_widgets.runs.store.stored_run import StoredRun
 from fedlab_widgets.widgets.kit.explain import STATIC, files
 from fedlab_widgets.widgets.lab.boundary import Boundary
 from fedlab_widgets.widgets.lab.lab import Lab
 from fedlab_widgets.widgets.lab.method_views import drawn_views
+from fedlab_widgets.widgets.share import rates
 from fedlab_widgets.widgets.share.menus import Menu
 from fedlab_widgets.widgets.share.page import page_content, page_html
 
@@ -33,6 +36,7 @@ from .cells import run_last, statements_of
 
 HERE = Path(__file__).parent
 RUNS = HERE.parents[1] / "build" / "site-runs"  # kept, so that `mkdocs serve` trains only what an edit has changed
+RATE_ROUNDS = 10  # before the last, in which the groups' rates are drawn
 VIEW_ROUNDS = 10  # in which a method's own views are drawn
 Values = Mapping[str, Sequence[Any]]
 
@@ -116,6 +120,13 @@ def own_pictures(run: StoredRun, views: Sequence[str] | None) -> dict[str, Any]:
     return pictures
 
 
+def reachable(drawings: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """The drawings that a reader can see. With a fixed reference, a run is drawn alone only on a phone."""
+    is_compared = any(each["against"] is not None for each in drawings)
+    kept = [each for each in drawings if not is_compared or each["narrow"] or each["against"] is not None]
+    return sorted(kept, key=itemgetter("narrow"))  # similar drawings compress better side by side
+
+
 def lab_page(lab: WaitingLab, values: Values, code: str) -> str:
     controls = {key: lab.control(key) for key in values}
     opening = tuple(control.value for control in controls.values())
@@ -134,7 +145,10 @@ def lab_page(lab: WaitingLab, values: Values, code: str) -> str:
         chosen = [values[key].index(combination[i]) for combination in runs]
         menus.append(Menu(key, label, [names[value] for value in values[key]], chosen, not isinstance(opening[i], str)))
 
-    content = page_content([*runs.values()], menus, reference=[*runs].index(opening))
+    with patch.object(rates, "MAX_EARLIER", RATE_ROUNDS * len(runs)):
+        content = page_content([*runs.values()], menus, reference=[*runs].index(opening))
+    if not menus:
+        content["names"] = [translate_label(method_label(lab.experiment.name))]
     views = lab.keywords.get("views")
     content["only"] = views
     content["traits"]["inside"] = lab.keywords.get("round_picture", False)
@@ -143,8 +157,7 @@ def lab_page(lab: WaitingLab, values: Values, code: str) -> str:
     content["planeTitle"] = translate("Decision boundary")
     for recorded, run in zip(content["runs"], runs.values(), strict=True):
         recorded |= own_pictures(run, views)
-        if views and "disparity" not in views:
-            recorded["rates"] = []
+        recorded["rates"] = reachable(recorded["rates"]) if views is None or "disparity" in views else []
     boundary = (STATIC / "board" / "boundary.js").read_text(encoding="utf-8").replace("export default", "return")
     script = f"const plane = (() => {{\n{boundary}}})();\n{(HERE / 'embedded.js').read_text(encoding='utf-8')}"
     style = files("board/boundary.css") + (HERE / "embedded.css").read_text(encoding="utf-8")
