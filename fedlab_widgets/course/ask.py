@@ -297,8 +297,8 @@ class Ask(w.VBox):
     def __repr__(self) -> str:
         question = self.question
         lines = [plain(question.question), self._rule()]
-        lines += [f"  {letter}) {plain(choice)}" for letter, choice in zip("abcdefghijklmnopqrstuvwxyz",
-                                                                            question.choices, strict=False)]
+        lettered = zip("abcdefghijklmnopqrstuvwxyz", question.in_order(question.choices), strict=False)
+        lines += [f"  {letter}) {plain(choice)}" for letter, choice in lettered]
         lines += [plain(text) for text in (*(text for _, text in self._told()), self._how()) if text]
         return "\n".join(lines)
 

@@ -120,11 +120,11 @@ class Lesson:
                            for file in (place / question.lesson.name for place in (folder, *folder.iterdir()))}
                 check = f"checks/{question.lesson.stem}.py"
                 copies[(target / texts).parent / check] = folder.parent / check
-        question_files = {question.lesson.name for question in self.questions}
+        question_files = {question.lesson.name: question.lesson for question in self.questions}
         for copy, file in copies.items():
             if os.path.isfile(file):   # Path.is_file raises for a very long string
                 copy.parent.mkdir(parents=True, exist_ok=True)
                 if not keys and file.name in question_files:
-                    copy.write_text(student_copy(file), encoding="utf-8")
+                    copy.write_text(student_copy(file, question_files[file.name]), encoding="utf-8")
                 else:
                     shutil.copyfile(file, copy)

@@ -50,7 +50,7 @@ class Question(BaseModel):
     hidden_key: Literal["", "number", "choice", "choices"] = ""   # the form of an answer that only the teacher has
     choices: tuple[Text, ...] = ()
     former_choices: tuple[Text, ...] = ()   # their earlier wording, in the same order: stored answers hold the text
-    shuffle: bool = False      # reorder the buttons of a single choice; the choices keep their letters
+    shuffle: bool = False      # reorder the choices of a question that has one right choice
     prediction: bool = False   # a guess before an experiment, which earns no point
     unit: str = ""
     tolerance: float = Field(0.01, ge=0, le=1)
@@ -190,7 +190,7 @@ class Question(BaseModel):
         words = [_bare(str(given)), *YES.get(str(given), ())]
         if exact := [said[word] for word in words if word in said]:
             return exact[0]
-        letters = {"abcdefghijklmnopqrstuvwxyz"[i]: choice for i, choice in enumerate(self.choices[:26])}
+        letters = {"abcdefghijklmnopqrstuvwxyz"[i]: choice for i, choice in enumerate(self.in_order(self.choices)[:26])}
         near = {choice for bare, choice in said.items() if words[0] and f" {words[0]} " in f" {bare} "}
         meant = near | {letters[word] for word in words[:1] if word in letters}   # "a" may be a letter and a word
         return meant.pop() if len(meant) == 1 else None

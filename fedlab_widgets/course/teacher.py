@@ -53,10 +53,12 @@ def teacher_folder(target: Path, course: Path | None = None) -> Path:
         for notes in filter(Path.is_file, (root / "teachers" / f"{name}.md" for root in (course_source(), source))):
             shutil.copyfile(notes, target / "notes" / notes.name)
         (target / "source" / name).mkdir(parents=True)
+        # The saved state of a question's widget has the feedback on the teacher's own answers.
+        metadata = {key: value for key, value in lesson.note.get("metadata", {}).items() if key != "widgets"}
         for folder, cells in (("solved", _solved(lesson)), (f"source/{name}", _assignment(lesson))):
             lesson.copy_files(target / folder, keys=folder == "solved")
-            (target / folder / lesson.path.name).write_text(
-                json.dumps(lesson.note | {"cells": [*cells]}, indent=1, ensure_ascii=False), encoding="utf-8")
+            text = json.dumps(lesson.note | {"cells": [*cells], "metadata": metadata}, indent=1, ensure_ascii=False)
+            (target / folder / lesson.path.name).write_text(text, encoding="utf-8")
         title = re.match(r"#+ (.+)", "".join(line for cell in lesson.note["cells"][:1] for line in cell["source"]))
         sheet += [f"## {title[1] if title else name}", *map(_told, dict.fromkeys(lesson.questions))]
     (target / "questions.md").write_text("\n\n".join(sheet) + "\n", encoding="utf-8")

@@ -4,6 +4,7 @@ import contextlib
 import csv
 import re
 import shutil
+import tomllib
 
 import nbformat
 import pytest
@@ -127,7 +128,7 @@ def test_an_assignment_is_marked_without_giving_students_a_key(course, tmp_path,
     assert found.points.drop(columns="who").to_dict("records") == [{"points": 2, "share": 1, "one": 1, "some": 0}]
     assert found.answers.why[0] == "Because."
     with pytest.warns(UserWarning, match="one, share and some"):
-        fl.collect(student)
+        assert fl.collect(student).points.points.isna().all()
     monkeypatch.setenv("NBGRADER_EXECUTION", "autograde")
     assert run(student) == {"twice": 1, "share": 1, "one": 1}
 
@@ -158,3 +159,33 @@ def test_slides_of_an_own_lesson(course, tmp_path):
     write_slides(tmp_path, course=course(MIXED, "print(open('data.txt').read())"))
     written = (tmp_path / "slides/own.html").read_text(encoding="utf-8")
     assert "43.25" in written and "own data" in written
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:No run and no answers")
+@pytest.mark.parametrize("language, choices", [("en", ["w", "x", "y", "z"]), ("de", ["p", "q", "r", "s"])])
+def test_a_shuffled_question_has_one_order_everywhere(course, tmp_path, monkeypatch, language, choices):
+    root = course("fl.ask('pick', texts='texts')")
+    english = "[pick]\nquestion = 'Which?'\nchoices = ['w', 'x', 'y', 'z']\nanswer = 'w'\nshuffle = true"
+    (root / "texts/own.toml").write_text(english)
+    (root / "texts/de").mkdir()
+    (root / "texts/de/own.toml").write_text("[pick]\nchoices = ['p', 'q', 'r', 's']")
+    student = teacher_folder(tmp_path / "out", root) / "source/own"
+    monkeypatch.setenv("FEDLAB_LANGUAGE", language)
+    monkeypatch.chdir(student)
+
+    shown = [button.description for button in fl.ask("pick", texts=root / "texts")._controls().children]
+    released = student / "questions/own/texts" / ("de" if language == "de" else "") / "own.toml"
+    assert shown == tomllib.loads(released.read_text("utf-8"))["pick"]["choices"] != choices
+    for texts in (root / "texts", "questions/own/texts"):
+        assert re.findall(r"\w\) (\w)", repr(fl.ask("pick", texts=texts))) == shown
+    fl.ask("pick", "abcd"[shown.index(choices[0])], texts="questions/own/texts")
+    assert fl.collect(student, texts=root / "texts").points.points.tolist() == [1]
+
+
+def test_an_assignment_has_no_saved_state_of_the_teachers_widgets(course, tmp_path):
+    root = course("fl.ask('share', texts='texts')")
+    note = nbformat.read(root / "own.ipynb", 4)
+    note.metadata["widgets"] = {"state": "SECRET"}
+    nbformat.write(note, root / "own.ipynb")
+    assert "SECRET" not in (teacher_folder(tmp_path / "out", root) / "source/own/own.ipynb").read_text("utf-8")

@@ -216,3 +216,10 @@ def test_runs_of_equal_simulated_time_are_plotted_over_it(tmp_path, rounds, cont
     experiments = {"ticks": ticks, "waiting": ticks.changed(method=fl.FedAvg(), rounds=rounds)}
     runs = [fl.run(e, tmp_path / name, progress=False) for name, e in experiments.items()]
     assert content(fl.compare(runs).save_page(tmp_path / "page.html"))["traits"]["controls"] == controls
+
+
+@pytest.mark.parametrize("rates, is_slider", [([0.01, 0.1, 1], True), ([0.1, 1], False), ([0.1, 0.01, 1], False)])
+def test_an_axis_of_ascending_numbers_gets_a_slider(rates, is_slider, tmp_path):
+    results = fl.sweep(QUICK, {"lr": rates}, seeds=3, out=tmp_path / "sweep", workers=1, progress=False)
+    found = content(results.save_page(tmp_path / "page.html"))["menus"]
+    assert {menu["key"]: menu["is_slider"] for menu in found} == {"local.lr": is_slider, "seed": False}

@@ -40,7 +40,8 @@ class Collected:
             column appears as `answer: NAME`.
         unread: The reason why each skipped input could not be read, by path.
         inputs: One row per input, with `path`, `who`, `read` and a `note`.
-        points: One row per student: the total, and 1 or 0 for each marked question that anyone answered.
+        points: One row per student: the total, and 1 or 0 for each marked question that anyone answered. The
+            total is missing if an answer needs a key that was not given as `texts`.
     """
 
     data: pd.DataFrame
@@ -179,7 +180,7 @@ def _warnings(unread: dict[str, str], found: HandIns) -> Iterable[str]:
         yield f"Several hand-ins give the same name and are kept apart: {listed(namesakes)}"
     sheets = [one.item for one in found.work if isinstance(one.item, AnswerSheet)]
     if pending := {name for sheet in sheets for name, one in sheet.questions.items() if one.kind == "pending"}:
-        yield f"The points lack {listed(sorted(pending))}; pass the folder with your keys as texts"
+        yield f"There are no totals without {listed(sorted(pending))}; pass the folder with your keys as texts"
 
 
 def _runs(found: HandIns, root: Path) -> pd.DataFrame:
@@ -224,10 +225,11 @@ def _answers(found: HandIns, texts: str | Path | None) -> tuple[pd.DataFrame, pd
     totals, people = ["who", "points", "right", "shown", "tries", "hints"], sorted(students, key=str.lower)
     columns = _columns((name for who in people for name in students[who].questions), totals)
     rows = [{"who": who, "right": sheet.right, "shown": sum(one.shown for one in sheet.questions.values()),
-             "points": sheet.points, "tries": sheet.tries, "hints": sum(one.hints for one in sheet.questions.values()),
+             "points": None if any(one.kind == "pending" for one in sheet.questions.values()) else sheet.points,
+             "tries": sheet.tries, "hints": sum(one.hints for one in sheet.questions.values()),
              **{columns[name]: one.state for name, one in sheet.questions.items()}}
             for who, sheet in ((who, students[who]) for who in people)]
-    answers = pd.DataFrame(rows, columns=[*totals, *columns.values()])
+    answers = pd.DataFrame(rows, columns=[*totals, *columns.values()]).astype({"points": "Int64"})
     points = pd.DataFrame([{columns[name]: one.points for name, one in students[who].questions.items()
                             if one.is_marked} for who in people])
     return answers, answers[["who", "points"]].join(points.fillna(0).astype(int))

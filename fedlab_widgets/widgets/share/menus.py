@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import math
 from collections.abc import Hashable, Mapping, Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple
@@ -40,10 +39,12 @@ class Menu(NamedTuple):
         return cls(key, label, options, [distinct.index(value) for value in values])
 
 
-def is_scale(values: Sequence[Any]) -> bool:
-    """Whether an axis gets a slider: it has three or more numbers, in ascending order."""
-    distinct = [*dict.fromkeys(value if type(value) in (int, float) else math.nan for value in values)]
-    return len(distinct) > 2 and all(low < high for low, high in pairwise(distinct))
+def is_scale(options: Sequence[str]) -> bool:
+    """Whether a menu becomes a slider: its options are three or more numbers, in ascending order."""
+    try:
+        return len(options) > 2 and all(low < high for low, high in pairwise(map(float, options)))
+    except ValueError:
+        return False
 
 
 def stated(e: Experiment) -> str:

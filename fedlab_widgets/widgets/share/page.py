@@ -89,7 +89,7 @@ def save_sweep(path: str | Path, sweep: Sweep, title: str = "") -> Path:
         values = [sweep.label(axis, value) for value in sweep.data[axis].tolist()]
         texts = {value: option_text(axis, value, run.experiment) for value, run in zip(values, runs, strict=True)}
         menu = Menu.of(axis, translate_label(label), values, texts)
-        menus.append(menu._replace(is_slider=axis != "seed" and is_scale(sweep.data[axis].tolist())))
+        menus.append(menu._replace(is_slider=axis != "seed" and is_scale(menu.options)))
         for value, text in texts.items():
             notes = [note.replace(str(value), text) for note in notes]
     return _save(path, runs, menus, title, notes)
