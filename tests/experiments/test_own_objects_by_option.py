@@ -7,7 +7,6 @@ intended, run `python -m tests.regenerate grid`.
 import pytest
 
 from tests.experiments.own_objects import Grid, stored_outcomes
-from tests.marks import slow_except
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 STORED = stored_outcomes()
@@ -15,6 +14,7 @@ STORED = stored_outcomes()
 VARIANTS = {"model function", "class weights", "indices", "dataset", "method with after"}
 VARIANTS |= {"local dp", "distributed dp", "server momentum"}
 QUICK = [(own, option) for own, option in STORED if VARIANTS.isdisjoint({own, option}) or option == "dp-sgd"]
+PAIRS = [pytest.param(*pair, marks=() if pair in QUICK else pytest.mark.release) for pair in STORED]
 
 
 @pytest.fixture(scope="module")
@@ -25,7 +25,7 @@ def grid(tmp_path_factory):
         yield Grid("cpu")
 
 
-@pytest.mark.parametrize("own, option", slow_except(STORED, *QUICK))
+@pytest.mark.parametrize("own, option", PAIRS)
 def test_a_pair_ends_as_stored(grid, own, option):
     summary, messages = grid.outcome(own, option)
     assert summary == STORED[own, option], messages

@@ -5,8 +5,8 @@ from __future__ import annotations
 import hashlib
 import warnings
 from collections import deque
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
@@ -65,6 +65,16 @@ REFUSED: deque[GivenTable] = deque(maxlen=1)  # an earlier version may have acce
 def given_tables() -> list[GivenTable]:
     """The tables from which stored runs may get their samples."""
     return [*filter(None, (rows.table for rows in [*ROWS.values()])), *REFUSED]
+
+
+@contextmanager
+def keeping_the_last() -> Iterator[None]:
+    """A search for a stored run's rows reads every table again, and those readings must not displace the user's."""
+    last = [*_LAST]
+    try:
+        yield
+    finally:
+        _LAST.extend(last)
 
 
 def kept(rows: dict[str, np.ndarray], names: Mapping[str, tuple[str, ...]], title: str) -> str:

@@ -379,8 +379,11 @@ def has_rows(task: Any) -> bool:
     """Whether the data can be had: of one's own rows only in a process that has them."""
     if not isinstance(task, Arrays):
         return getattr(task, "available", True)
-    return array_store.is_known(task.sha256, task.title) or any(
-        table.rebuilds(task) for table in array_store.given_tables())
+    if task.sha256 in ROWS:
+        return True
+    with array_store.keeping_the_last():
+        return array_store.is_known(task.sha256, task.title) or any(
+            table.rebuilds(task) for table in array_store.given_tables())
 
 
 def same_data(task: Any, fingerprint: str) -> bool:
