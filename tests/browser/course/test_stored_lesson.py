@@ -34,7 +34,7 @@ def test_before_and_after_running(notebook, server):
     nbformat.write(note, server[1] / "stored.ipynb")
     page = notebook("stored", height=1600, run=False)
     shown = page.page.locator(".jp-NotebookPanel:visible")
-    question = shown.get_by_text(find("where-pulls-cancel").question[-20:])
+    question = shown.get_by_text(find("where-pulls-cancel").question[-20:]).filter(visible=True)
     diagrams = shown.locator(".jp-OutputArea-output").locator("img, svg[role=img]")
     question.wait_for()
     diagrams.wait_for()
