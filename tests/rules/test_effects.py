@@ -1,7 +1,6 @@
 """Whatever the user writes has an effect, or they are told."""
 
 import inspect
-import warnings
 from functools import partial
 
 import pytest
@@ -59,14 +58,13 @@ def hooks_run(parent):
         assert setting().problems(method=subclass(parent, after=spy("after"))())
         return
     for hooks in (HOOKS, ["after"]):   # some parents have no place for the others
-        with warnings.catch_warnings(record=True, action="always") as caught:
-            changes = {"method": subclass(parent, **{hook: spy(hook) for hook in hooks})()}
-            if setting().problems(method=parent()):   # as FedBN has without BatchNorm
-                changes |= {"task": toy.images(), "net": fl.CNN(channels=1, hidden=2, batch_norm=True)}
+        changes = {"method": subclass(parent, **{hook: spy(hook) for hook in hooks})()}
+        if setting().problems(method=parent()):   # as FedBN has without BatchNorm
+            changes |= {"task": toy.images(), "net": fl.CNN(channels=1, hidden=2, batch_norm=True)}
+        if not setting().problems(**changes):
+            called.clear()   # the checks call some hooks too
             warned(setting(**changes))
-        told = any("Mine" in str(each.message) for each in caught)
-        assert called == (set() if told else {*hooks})
-        if called:
+            assert called == {*hooks}
             break
     assert called or setting().problems(method=parent(local=subclass(fl.Method)()))
     for name in parent._targets():   # a subclass may give an argument another default

@@ -36,7 +36,7 @@ REFUSED = {
     fl.FedNova: OF_ADAM | {"keep_momentum"},
     fl.QFedAvg: OF_ADAM,
     fl.PFedMe: OF_ADAM | MOMENTUM,   # its outer step is an interpolation
-    fl.Vertical: OF_ADAM | MOMENTUM | {"weight_decay", "clip", "steps", "stragglers"}}   # it takes its own steps
+    fl.Vertical: OF_ADAM | MOMENTUM | {"weight_decay", "steps", "stragglers"}}   # it takes its own steps
 SMALL = {"public_samples": 4, "server_steps": 1, "size": 2, "k": 2, "candidates": 2, "selected": 2, "threshold": 0.5}
 
 
@@ -114,7 +114,7 @@ def test_each_field_of_the_optimiser_has_an_effect_under_fedavg():
 @pytest.mark.slow
 @pytest.mark.parametrize("cls", [fl.FedLC, *REFUSED])
 def test_some_fields_of_the_optimiser_have_an_effect_or_a_reason_to_be_refused(cls):
-    check_fields(cls, ("schedule", "momentum", "beta1"))
+    check_fields(cls, ("schedule", "momentum", "clip", "beta1"))
 
 
 @pytest.mark.release

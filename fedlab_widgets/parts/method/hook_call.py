@@ -81,7 +81,8 @@ class HookCall:
         if not self.method.holds_setting:   # it has no optimiser, as k-means has none
             return set(), set()
         groups, is_own = steps.groups, OPTIMISER not in self.used
-        if is_own and not optimiser.takes_plain_steps and (not groups or _exceeds_torch(optimiser, context)):
+        is_plain = self.method._own_steps_suffice(optimiser)
+        if is_own and not is_plain and (not groups or _exceeds_torch(optimiser, context)):
             return {"correct" if optimiser.corrections else OPTIMISER}, set()
         unused, replaced = {"lr", unit} - self.used, set[str]()
         if self.method.has_own_steps:   # a sweep marks its row anyway, so only values that were set in vain count

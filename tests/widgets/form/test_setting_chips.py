@@ -8,6 +8,7 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import paths_in
 from fedlab_widgets.experiments.labels import EXAMPLES
+from fedlab_widgets.experiments.methods.choices import without_choices
 from fedlab_widgets.experiments.methods.recipes import is_method
 from fedlab_widgets.experiments.paths import has_path
 from fedlab_widgets.experiments.recipes import BOOK
@@ -126,7 +127,7 @@ def test_fedavg_after_any_scenario_or_recipe_is_fedavg_or_waits(form, experiment
     for e in experiments:
         form.settings.load(e)
         form.settings.choose_method("fedavg")
-        method = form.settings.experiment.method   # the Method menu keeps the aggregator and the compression
+        method = without_choices(form.settings.experiment).method   # the other menus keep their choices
         is_fedavg = type(method) is fl.FedAvg and dict(method.defined()).keys() <= {"aggregate", "encode"}
         assert form.settings.problem or is_fedavg, e.name
         assert form.settings.experiment.privatise == e.privatise
