@@ -81,7 +81,7 @@ class Disparity:
         return None if self.counts is None else _corrected(self)
 
     @cached_property
-    def band(self):
+    def band(self) -> dict[str, tuple[float, float]] | None:
         """The 95% null range of each value, {name: (low, high)}. For the parts it is the one that all reports use."""
         if self.counts is None:
             return None
@@ -107,7 +107,7 @@ class Band(dict):
         self.draws, self.level = draws, level
 
 
-def decompose(counts):
+def decompose(counts) -> Disparity:   # without the type, editors hang while they infer it from the solver
     """Decompose a model's group disparity into unique, redundant and masked components, in bits.
 
     With group Z, prediction Yhat and client S, the global disparity is G = I(Z; Yhat) and the local disparity is

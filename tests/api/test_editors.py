@@ -46,7 +46,7 @@ def test_pyright_accepts_the_manual_and_knows_every_name(tmp_path):
     (tmp_path / "wrong.py").write_text("import fedlab_widgets as fl\nfl.Krum(g=1)\nfl.SGD(lr='fast')\n"
                                        "fl.Experiment(modle=1)\n")
     done = subprocess.run([sys.executable, "-m", "pyright", "--outputjson", "--pythonpath", sys.executable, "."],
-                          cwd=tmp_path, capture_output=True, encoding="utf-8")
+                          cwd=tmp_path, capture_output=True, encoding="utf-8", timeout=600)
     found = json.loads(done.stdout)["generalDiagnostics"]
     errors = [(Path(each["file"]).name, each["message"]) for each in found if each["severity"] == "error"]
     assert [file for file, _ in errors] == ["wrong.py"] * 3, errors

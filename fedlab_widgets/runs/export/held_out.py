@@ -64,8 +64,8 @@ class HeldOut:
     on: str
     round: int
     owners: np.ndarray | None = None
-    rows: np.ndarray | None = None
-    files: np.ndarray | None = None
+    rows: np.ndarray | Any = None  # or None; `Any` spares users a check, since they know their data
+    files: np.ndarray | Any = None
 
     def __repr__(self) -> str:
         arrays = ", ".join(
