@@ -6,6 +6,7 @@ import os
 import shutil
 import sys
 import tempfile
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 
 import numpy as np
@@ -16,7 +17,7 @@ from safetensors.torch import load_file
 import fedlab_widgets as fl
 from fedlab_widgets.core import client_table, files, tensor_file
 from fedlab_widgets.core.errors import DiskProblem
-from fedlab_widgets.core.user_code.client_state import BytesTable, decode, encode
+from fedlab_widgets.core.user_code.client_state import BytesTable, Packet, decode, encode
 from fedlab_widgets.runs.store.run_folder import DATA, INITIAL, SNAPSHOT, RunFolder
 
 pytestmark = pytest.mark.slow
@@ -141,6 +142,13 @@ for size, clients, workers in ((1, 2, 1), (10**6, 60, 2)):
     branch.model()
 print(peak() - before, branch.state(7)["values"].mean().item())
 """
+
+
+def test_an_encoded_state_is_freed_at_once():
+    message = Packet.of({"values": [torch.ones(3)]}, "message")
+    copy = weakref.ref(message.tensors["0"])
+    del message
+    assert copy() is None
 
 
 @pytest.mark.release

@@ -117,7 +117,9 @@ class Packet(NamedTuple):
                            "arrays, numbers, strings, or lists and dicts of them (for a model or optimizer, its "
                            "state_dict())")
 
-        return cls(describe(value, name), tensors, size)
+        structure = describe(value, name)
+        del describe   # it refers to itself, which would keep the tensors until the next garbage collection
+        return cls(structure, tensors, size)
 
     def opened(self, device: torch.device, copy: bool = True) -> Any:
         """The value, with all its tensors on `device`."""
