@@ -26,10 +26,12 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Started, Stopped
 from fedlab_widgets.core.threads import torch_switches
 from fedlab_widgets.core.user_code import fingerprint
+from fedlab_widgets.core.user_code.user_objects import class_fingerprints
 from fedlab_widgets.engine.workers import crew, pool
 from fedlab_widgets.engine.workers.payload import pack, unpack
 from fedlab_widgets.engine.workers.shipment import StaysHere, checksum, pack_code, refuse_patches
 from fedlab_widgets.runs import parallel
+from fedlab_widgets.runs.store.placement import last_settings
 
 pytestmark = pytest.mark.slow
 SEEN = []
@@ -496,6 +498,17 @@ def test_a_sweep_has_the_same_folders(tmp_path, monkeypatch):
     assert files(alone.path) == files(together.path) and alone.table().equals(together.table())
     for pair in zip(runs_of(alone), runs_of(together), strict=True):
         assert_same(*pair)
+
+
+def test_a_run_from_a_worker_records_the_code_of_this_process(tmp_path):
+    class Parent(fl.Method):
+        needs_plain = True
+
+    class Child(Parent):
+        needs_plain = True
+
+    run = fl.run(experiment(local=Child(), rounds=1), tmp_path / "run", seeds=2, workers=2)
+    assert last_settings(run.events)["code"]["Child"] == class_fingerprints(Child())["Child"]
 
 
 def test_seeds_run_in_workers_and_print_once(tmp_path, capsys):

@@ -18,6 +18,8 @@ import torch
 from numpy.lib.array_utils import byte_bounds
 from torch import Tensor
 
+from ...core.spec.part import Part
+
 Packed = list[np.ndarray]
 Place = tuple[int, int, tuple[int, ...], tuple[int, ...], str]   # of an array: buffer, offset, shape, strides, dtype
 BY_SIZE = {1: torch.uint8, 2: torch.int16, 4: torch.int32, 8: torch.int64, 16: torch.complex128}   # NumPy has these
@@ -60,7 +62,14 @@ def split(value: Any, known: Sequence[Any] = (),
             if type(thing) is np.ndarray and thing.dtype.kind in "biufcmM":
                 arrays.append(thing)
                 return _reference, ("array", len(arrays) - 1)
-            return reduce(thing) or super().reducer_override(thing)
+            reduced = reduce(thing) or super().reducer_override(thing)
+            if isinstance(thing, type) and issubclass(thing, Part) and reduced is not NotImplemented:
+                # cloudpickle drops attributes that repeat inherited ones, so a worker would record an edited class.
+                attributes, _ = reduced[2]
+                for name, attribute in vars(thing).items():
+                    if not name.startswith("__"):
+                        attributes.setdefault(name, attribute)
+            return reduced
 
     file = io.BytesIO()
     Pickler(file, protocol=5).dump(value)
