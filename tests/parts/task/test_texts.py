@@ -59,8 +59,9 @@ def labelled(path):
     return fl.from_texts(TRAIN, labels(TRAIN), CLIENTS, tokenizer=path, test=(TEST, labels(TEST)))
 
 
-@pytest.mark.parametrize("adapter", [None, fl.LoRA, fl.SoftPrompt])
-@pytest.mark.parametrize("read", [language, chat, labelled])
+@pytest.mark.parametrize("read, adapter", [
+    pytest.param(read, adapter, marks=() if i == j else pytest.mark.release)
+    for i, read in enumerate([language, chat, labelled]) for j, adapter in enumerate([None, fl.LoRA, fl.SoftPrompt])])
 def test_a_model_is_rebuilt_and_exported_without_the_texts(read, adapter, models, tmp_path, monkeypatch):
     done = run(experiment(read(models["bert" if read is labelled else "llama"]), adapter), tmp_path)
 
