@@ -138,7 +138,7 @@ PERSONALISATION = [
         "Distillation that gradually leaves out the deep layers gives better personalised models.",
         {"Local only": rate(0.3, ALONE), "Fine-tuned FedAvg": rate(0.1, PLAIN | {"personalise": "fl.fine_tune"})},
         "mean_client",
-        own=rate(0.3),
+        own=rate(0.1),
         grids=BY_RATE,
     ),
     *paper("fedka", "Clients can train a model for a domain that nobody has labelled.", {"FedAvg": PLAIN}),
