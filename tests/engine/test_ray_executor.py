@@ -248,13 +248,13 @@ def test_the_bits_are_those_of_this_process(some, there, outcome, name):
 
 
 def test_what_is_chosen_suits_the_net_and_is_recorded(some, there, outcome):
-    """Ten clients and two CPUs: chunks of five; a hundred: of 32; a convolution goes one by one."""
+    """Ten clients and two CPUs: chunks of five; a hundred: of 32; a model with BatchNorm goes one by one."""
     first = next(fl.stream(some(), executor=there()))
     found = {k: first.settings[k] for k in ("executor", "path", "chunk", "num_cpus", "num_gpus")}
     assert found == {"executor": "ray", "path": "fused", "chunk": 5, "num_cpus": 1, "num_gpus": 0}
     assert as_described(first.settings) == fl.Ray(there().address, 5, "fused")
     assert next(fl.stream(some(partition=fl.IID(clients=100)), executor=there())).settings["chunk"] == 32
-    first = next(fl.stream(some(net=fl.CNN(channels=4, hidden=16)), executor=there()))
+    first = next(fl.stream(some(net=fl.CNN(channels=4, hidden=16, batch_norm=True)), executor=there()))
     assert (first.settings["path"], first.settings["chunk"]) == ("one by one", 1)
 
 
@@ -412,7 +412,8 @@ def test_what_a_part_raises_there_is_raised_here(some, there, tmp_path):
 
 
 def test_the_way_must_fit_the_net(some, there, refused):
-    refused(lambda: fl.run(some(net=fl.CNN()), executor=there(way="fused")), "way = 'fused'")
+    net = torch.nn.Sequential(torch.nn.Flatten(), torch.nn.LayerNorm(64), torch.nn.Linear(64, 10))
+    refused(lambda: fl.run(some(net=net), executor=there(way="fused")), "way = 'fused'")
 
 
 def test_memory_that_is_short_on_a_worker(some, there, played):
