@@ -232,7 +232,7 @@ COMMUNICATION = [
         "A seed and a few coefficients can replace a whole update, at little cost in accuracy.",
         {"FedAvg": sgd(lr=0.3, steps=10)} | UNTRAINED,
         WITH_BYTES,
-        own=rate(0.1),
+        own=rate(0.3),
         grids=BY_RATE,
     ),
     *paper(
