@@ -20,6 +20,7 @@ from fedlab_widgets.core.events import Stopped
 from fedlab_widgets.core.spec.part import Part
 from fedlab_widgets.experiments.editing import METHOD_SLOTS
 from fedlab_widgets.experiments.supplied import is_supplied
+from fedlab_widgets.parts.local.private_sgd import Epsilon
 
 GENERATED = settings(deadline=None, derandomize=True, database=None, suppress_health_check=list(HealthCheck))
 PRIVATE = fl.Mean(weights="uniform", denominator="expected")
@@ -212,6 +213,8 @@ def wrong(annotation, marks=(), optional=False):
         kinds = [a for a in args if a is not type(None)]
         if str in kinds and len(kinds) > 1:   # a number or a name
             return st.sampled_from([1.5, [1], {}, math.nan])
+        if len(kinds) > 1 and Epsilon in kinds:   # one for all clients, or one for each
+            return st.sampled_from([0, 101, "x", [], [-1], ["x"], {}, math.nan, math.inf])
         if len(kinds) > 1:      # a share or a list of ids
             return st.sampled_from([-0.1, 1.5, "x", [-1], [0.5], ["x"], {}, math.nan, math.inf])
         return wrong(kinds[0], marks, optional=type(None) in args)

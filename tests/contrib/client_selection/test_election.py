@@ -97,7 +97,8 @@ def test_what_quotas_change_for_the_model(task):
     no_quotas, found = {"schedule.quotas": 0}, {}
     scores = {f"biased, quotas, {score}": {"schedule.score": score} for score in ("chamberlin_courant", "bloc", "sntv")}
     for name, changes in {"fair": no_quotas | {"schedule.bias": 0}, "biased": no_quotas, "biased, quotas": {},
-                          "by lot": {"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=6), spread=0.5)},
+                          "by lot": {"method": fl.FedAvg(),
+                                     "schedule": fl.Synchronous(sampler=fl.UniformSampler(m=6), spread=0.5)},
                           **(scores if task.name == "two_gaussians" else {})}.items():
         each = []
         for seed in range(5):
