@@ -195,8 +195,10 @@ def test_it_learns_as_fast_as_with_a_server_for_a_tenth_of_the_bytes_of_gossip_a
     At time 40, in round 40, 48 of 60 vanish: that round idles, all later ones are full. Accuracy in rounds 39 and 80:
     0.94 0.95, 0.95 0.95, 0.95 0.94, 0.94 0.94, 0.95 0.96."""
     rounds, sent = {}, {}
-    ways = {"modest": {}, "fedavg": {"schedule": fl.Synchronous(sampler=fl.UniformSampler(m=6))}, "gossip": {
-        "schedule": fl.Synchronous(), "distribute": fl.OwnModels(), "aggregate": fl.Gossip(topology=fl.OnePeer())}}
+    ways = {"modest": {},
+            "fedavg": {"method": fl.FedAvg(), "schedule": fl.Synchronous(sampler=fl.UniformSampler(m=6))},
+            "gossip": {"method": fl.FedAvg(), "schedule": fl.Synchronous(), "distribute": fl.OwnModels(),
+                       "aggregate": fl.Gossip(topology=fl.OnePeer())}}
     for name, changes in ways.items():
         span, every = (80 if name == "modest" else 34), (2 if name == "gossip" else 1)
         found = [learned(seed, span, every, **changes) for seed in range(5)]
