@@ -9,6 +9,7 @@ import warnings
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from functools import cache
+from inspect import isclass
 from types import SimpleNamespace
 from typing import Any
 
@@ -63,7 +64,7 @@ def split(value: Any, known: Sequence[Any] = (),
                 arrays.append(thing)
                 return _reference, ("array", len(arrays) - 1)
             reduced = reduce(thing) or super().reducer_override(thing)
-            if isinstance(thing, type) and issubclass(thing, Part) and reduced is not NotImplemented:
+            if isclass(thing) and issubclass(thing, Part) and reduced is not NotImplemented:
                 # cloudpickle drops attributes that repeat inherited ones, so a worker would record an edited class.
                 attributes, _ = reduced[2]
                 for name, attribute in vars(thing).items():
