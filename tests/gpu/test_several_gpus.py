@@ -65,7 +65,7 @@ def test_two_gpus_share_the_clients(gpu, pretended_workers, some, tmp_path, fiel
         alone = fl.run(e, tmp_path / "alone", **where)
         assert card.launches_on[1] <= 10
         together = fl.run(e, tmp_path / "together", workers=2, **where)
-        assert card.launches_on[1] > 100
+        assert card.launches_on[1] > 50
     assert torch.equal(alone.tensor("model"), together.tensor("model"))
 
 

@@ -175,8 +175,8 @@ def test_on_adult_parity_costs_accuracy():
         print(f"weight {weight:4g}{', clients of one sex' * bool(changes)}: running {means[0]:.3f}, {means[1]:.3f} ("
               + " ".join(f"{gap:.3f}" for gap in gaps) + f"), on other rows {means[2]:.3f}, {means[3]:.3f}", flush=True)
     for weight in (2, 3, 4):
-        *means, _ = on_adult(net=fl.MLP(), local=fl.SGD(lr=0.1, steps=7, batch=8),   # as many rows in a round
-                             fairness=fl.ParityPenalty(weight=weight))
+        *means, _ = on_adult(method=fl.FedAvg(), net=fl.MLP(), fairness=fl.ParityPenalty(weight=weight),
+                             local=fl.SGD(lr=0.1, steps=7, batch=8))   # as many rows in a round
         print(f"MLP with parity_penalty {weight}: on other rows {means[2]:.3f}, {means[3]:.3f}", flush=True)
     free, fair = found[0, False], found[0.1, False]
     assert free[1] > 0.15 and fair[1] < 0.05 and free[0] - fair[0] < 0.03 and fair[0] > majority + 0.03
