@@ -90,36 +90,9 @@ class Packet(NamedTuple):
         >>> Packet.of({"w": torch.ones(3), "steps": 2}, "message").size
         20
         """
-        tensors, size = dict[str, Tensor](), 0
-
-        def describe(value: Any, path: str, counted: bool = True) -> Any:
-            nonlocal size
-            if isinstance(value, Tensor) and value.layout == torch.strided or (
-                    isinstance(value, np.ndarray) and value.dtype.kind in "biuf"):
-                tensor = value.detach() if isinstance(value, Tensor) else torch.from_numpy(value.copy())
-                tensors[key := str(len(tensors))] = tensor.clone() if copy else tensor
-                size += tensor.nbytes
-                return ["array" if isinstance(value, np.ndarray) else "cpu" if tensor.is_cpu else "device", key]
-            if isinstance(value, np.generic):
-                value = value.item()
-            if value is None or isinstance(value, (bool, int, float, str)):
-                if counted and value is not None:
-                    size += len(value.encode(errors="replace")) if isinstance(value, str) else 8
-                return value
-            if isinstance(value, Mapping):   # names are known to both sides, but other keys are data
-                return ["dict", [[describe(k, path, not isinstance(k, str)), describe(item, f"{path}[{k!r}]")]
-                                 for k, item in value.items()]]
-            for kind, container in SEQUENCES.items():
-                if isinstance(value, (list, tuple, set)) and isinstance(value, container):
-                    return [kind, [describe(item, f"{path}[{i}]") for i, item in enumerate(value)]]
-            kind = "sparse tensor" if isinstance(value, Tensor) else type(value).__name__
-            raise BadInput(f"{path} is a {kind}, which cannot be sent or saved in a checkpoint; use dense tensors, "
-                           "arrays, numbers, strings, or lists and dicts of them (for a model or optimizer, its "
-                           "state_dict())")
-
-        structure = describe(value, name)
-        del describe   # it refers to itself, which would keep the tensors until the next garbage collection
-        return cls(structure, tensors, size)
+        packer = _Packer(copy)
+        structure = packer.describe(value, name)
+        return cls(structure, packer.tensors, packer.size)
 
     def opened(self, device: torch.device, copy: bool = True) -> Any:
         """The value, with all its tensors on `device`."""
@@ -128,6 +101,37 @@ class Packet(NamedTuple):
             return tensor.to("cpu", copy=copy).numpy() if kind == "array" else tensor.to(device, copy=copy)
 
         return _build(self.structure, leaf)
+
+
+class _Packer:
+    """Not a recursive closure: that would refer to itself, and keep the tensors until the next garbage collection."""
+
+    def __init__(self, copy: bool):
+        self.copy, self.tensors, self.size = copy, dict[str, Tensor](), 0
+
+    def describe(self, value: Any, path: str, counted: bool = True) -> Any:
+        if isinstance(value, Tensor) and value.layout == torch.strided or (
+                isinstance(value, np.ndarray) and value.dtype.kind in "biuf"):
+            tensor = value.detach() if isinstance(value, Tensor) else torch.from_numpy(value.copy())
+            self.tensors[key := str(len(self.tensors))] = tensor.clone() if self.copy else tensor
+            self.size += tensor.nbytes
+            return ["array" if isinstance(value, np.ndarray) else "cpu" if tensor.is_cpu else "device", key]
+        if isinstance(value, np.generic):
+            value = value.item()
+        if value is None or isinstance(value, (bool, int, float, str)):
+            if counted and value is not None:
+                self.size += len(value.encode(errors="replace")) if isinstance(value, str) else 8
+            return value
+        if isinstance(value, Mapping):   # names are known to both sides, but other keys are data
+            return ["dict", [[self.describe(k, path, not isinstance(k, str)), self.describe(item, f"{path}[{k!r}]")]
+                             for k, item in value.items()]]
+        for kind, container in SEQUENCES.items():
+            if isinstance(value, (list, tuple, set)) and isinstance(value, container):
+                return [kind, [self.describe(item, f"{path}[{i}]") for i, item in enumerate(value)]]
+        kind = "sparse tensor" if isinstance(value, Tensor) else type(value).__name__
+        raise BadInput(f"{path} is a {kind}, which cannot be sent or saved in a checkpoint; use dense tensors, "
+                       "arrays, numbers, strings, or lists and dicts of them (for a model or optimizer, its "
+                       "state_dict())")
 
 
 def encode(state: Mapping[Any, Any], name: str = "client.state") -> Tensor:
