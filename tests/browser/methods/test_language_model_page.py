@@ -26,4 +26,6 @@ def test_progress_stop_and_results(notebook):
     panel = page.page.locator(".fl-made")
     panel.get_by_text("after round 2").wait_for()
     assert panel.get_by_text("before training").is_visible() and panel.evaluate("p => p.scrollHeight <= p.clientHeight")
-    page.wait_for("/Perplexity/.test(b.textContent) && /% of full fine-tuning/.test(b.textContent)")
+    page.wait_for("/Perplexity/.test(b.textContent)", 30)
+    page.picture("communication")
+    page.wait_for("/% of full fine-tuning/.test(b.textContent)", 30)
