@@ -73,11 +73,11 @@ def test_every_method_of_the_menu_runs_or_has_a_way_out_that_does(screen):
     s = screen()
     assert sorted(name for name, *_ in s.lab.setup.menus["method"]) == sorted(BOOK)
     for name in sorted(BOOK, key=lambda name: BOOK[name].experiment.task.name):
-        choose(form := Settings(fl.Experiment()), "method", name)
-        if conflict := (conflicts := Conflicts(form)).find():
-            form.resolve(conflict.ways_out[0][1])
-        assert form.settings.experiment.name == name and not conflicts.blocks_start, name
-        shown = controls(form.settings.experiment, 4).values()
+        choose(settings := Settings(fl.Experiment()), "method", name)
+        if conflict := (conflicts := Conflicts(settings)).find():
+            settings.resolve(conflict.ways_out[0][1])
+        assert settings.experiment.name == name and not conflicts.blocks_start, name
+        shown = controls(settings.experiment, 4).values()
         assert all(control.text for control in shown if control.kind == "menu"), name
 
 
