@@ -283,8 +283,9 @@ class Board(anywidget.AnyWidget):
 
     def _save(self) -> None:
         """Renew the snapshot: everything, thinned until it fits."""
-        message, (own, others) = self._full(within(self._scene, SNAPSHOT * 2 // 5), named=200,
-                                            most=SAVED_ROWS // max(len(self._others), 1), brief=True)
+        message, (own, others) = self._full([], named=200, most=SAVED_ROWS // max(len(self._others), 1), brief=True)
+        unused = SNAPSHOT - len(json.dumps(message).encode()) - len(own) - len(others) - 16
+        message["scene"] = within(self._scene, max(unused, SNAPSHOT * 2 // 5))
         rows = np.frombuffer(own, np.float32).reshape(-1, len(COLUMNS) + self._run.lines)
         spare = SNAPSHOT - len(json.dumps(message).encode()) - len(others) - 16
         rows = _thinned(rows, max(spare // (4 * rows.shape[1]), 2))

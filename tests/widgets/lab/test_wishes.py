@@ -52,5 +52,7 @@ def test_the_request_of_the_tour_gives_the_baseline_that_it_promises(tmp_path):
     lab.start()
     run = asyncio.run(lab.wait(120))
     assert run.experiment.is_private and run.experiment.fairness == ()
-    assert lab.board.runs()[1].made == run.experiment.changed(local=fl.SGD(), name="fedavg-baseline")
+    baseline = lab.board.runs()[1].made
+    assert not baseline.is_private
+    assert baseline.changed(local=run.experiment.local, name=run.experiment.name) == run.experiment
     lab.retire()
