@@ -84,7 +84,7 @@ def test_own_arrays_go_round():
     (b"\xff\xfe", ["JSON"]), ('{"rounds": 0}', ["rounds = 0", "100,000", "30"]), ('{"rounds": NaN}', ["rounds"]),
     ('{"rounds": 1e400}', ["rounds"]), ('{"lokal": {}}', ["lokal", "'local'"]),
     ('{"local": {"part": "sgd", "lr": 0}}', ["local.lr = 0", "above 0"]),
-    ('{"local": {"lr": 0.1}}', ["local", '"part"', "sgd"]),
+    ('{"local": {"lr": 0.1}}', ["local", "'part'", "fl.catalogue('local')"]),
     ('{"aggregate": {"part": "krumm"}}', ["aggregate", "mean", "median"]),
     ('{"local": {"part": "sgd", "correct": [{"part": "proximal", "mu": -1}]}}', ["local.correct.0.mu = -1"]),
     ('{"schedule": {"part": "synchronous", "sampler": {"part": "poisson_sampler", "q": 2}}}',
@@ -234,7 +234,7 @@ def test_a_part_named_in_the_same_call_has_its_fields(changes, due):
     ({"evaluate.every": 0}, ["evaluate.every = 0"]),
     ({"evaluate.readings": ("acuracy",)}, ["evaluate.readings.0", "'accuracy'"]),
     ({"privatise": "central_dp", "aggregate.weights": "uniform"}, ["privatise", "aggregate.denominator", "expected"]),
-    ({"local": 5}, ["local = 5", "sgd"]),
+    ({"local": 5}, ["local = 5", "fl.catalogue('local')"]),
     ({"": 5}, []), ({".": 5}, []), ({"local.": 5}, []), ({".lr": 5}, []),
 ], ids=str)
 def test_changes_that_are_refused(refused, changes, words):
