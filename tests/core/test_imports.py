@@ -48,7 +48,7 @@ CASES = {
     "completed": "assert {'Krum', 'from_frame', 'recipe', 'FedAvg'} <= {*dir(fl)} and 'Krum' in dir(fl.aggregate)",
     "not there": "assert not (hasattr(fl, 'Krumm') or hasattr(fl.encode, 'Krum') or hasattr(fl.encode, 'krum'))",
     "mistyped": "assert \"did you mean 'krum'\" in refusal(lambda: fl.Experiment(aggregate='krumm'))",
-    "no part": "assert 'krum' in refusal(lambda: fl.Experiment(aggregate=3))",
+    "no part": "assert 'krum' in refusal(lambda: fl.Experiment(aggregate='zzzz'))",
     "name taken": "class Krum(fl.Aggregate): pass\nassert fl.part(Krum) is fl.catalogue('aggregate')['krum']\n"
                   "assert fl.Krum is not Krum and type(fl.recipe('krum').aggregate) is fl.Krum",
     "one family by class": "assert fl.LinUCB and families() == {'bandits'}",
