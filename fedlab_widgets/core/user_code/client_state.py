@@ -104,7 +104,10 @@ class Packet(NamedTuple):
 
 
 class _Packer:
-    """Not a recursive closure: that would refer to itself, and keep the tensors until the next garbage collection."""
+    """Collects the tensors and the size of a value while `describe` returns its structure.
+
+    A recursive closure would refer to itself, and keep the tensors until the next garbage collection.
+    """
 
     def __init__(self, copy: bool):
         self.copy, self.tensors, self.size = copy, dict[str, Tensor](), 0

@@ -69,7 +69,7 @@ def given_tables() -> list[GivenTable]:
 
 @contextmanager
 def keeping_the_last() -> Iterator[None]:
-    """A search for a stored run's rows reads every table again, and those readings must not displace the user's."""
+    """A search for a stored run's rows reads every table again; the results must not displace the user's last rows."""
     last = [*_LAST]
     try:
         yield

@@ -284,10 +284,10 @@ class Board(anywidget.AnyWidget):
     def _save(self) -> None:
         """Renew the snapshot: everything, thinned until it fits."""
         message, (own, others) = self._full([], named=200, most=SAVED_ROWS // max(len(self._others), 1), brief=True)
-        unused = SNAPSHOT - len(json.dumps(message).encode()) - len(own) - len(others) - 16
-        message["scene"] = within(self._scene, max(unused, SNAPSHOT * 2 // 5))
+        room = SNAPSHOT - len(json.dumps(message).encode()) - len(others) - 16   # for the stage and the run's rows
+        message["scene"] = within(self._scene, max(room - len(own), SNAPSHOT * 2 // 5))
         rows = np.frombuffer(own, np.float32).reshape(-1, len(COLUMNS) + self._run.lines)
-        spare = SNAPSHOT - len(json.dumps(message).encode()) - len(others) - 16
+        spare = room - len(json.dumps(message["scene"]))
         rows = _thinned(rows, max(spare // (4 * rows.shape[1]), 2))
         head = json.dumps(message | {"n": len(rows)}).encode()
         head += b" " * (-len(head) % 4)                # floats behind it stay aligned
