@@ -13,6 +13,7 @@ from .sweep_manifest import Combination, Manifest, flattened
 from .sweep_table import Names
 
 EDITED = "was trained with another version of your code than the latest call"
+Sources = dict[Names, tuple[Manifest, int]]   # the last call that has a combination, and its place there
 
 
 def earlier_calls(stored: Manifest | None, latest: Manifest) -> list[Manifest]:
@@ -31,38 +32,54 @@ def last_tuned_call(wanted: Manifest, path: Path) -> Manifest | None:
 def with_earlier_calls(latest: Manifest, path: Path) -> Manifest:
     """The latest call, widened by what earlier ones have trained on the same experiment and axes."""
     calls = [*(call for call in latest.earlier if _comparable(call, latest)), latest]
-    sources: dict[Names, tuple[Manifest, int]] = {}   # the last call that has a combination, and its place there
-    for call in calls:
-        for at, each in enumerate(call.combinations):
-            if each.names in sources and sources[each.names][0].tuned and not call.tuned:
-                continue
-            if call is latest or each.folder and any((path / each.folder).glob("results-*.json")):
-                sources[each.names] = call, at
-    axes = {axis: tuple(dict.fromkeys(names[i] for names in sources)) for i, axis in enumerate(latest.axes)}
-    known = {names: call.combinations[at] for names, (call, at) in sources.items()}
-    for names, each in known.items():
-        if sources[names][0] is not latest and each.folder and has_other_code(path / each.folder, latest.code):
-            known[names] = each._replace(marks=(*each.marks, EDITED))
-    seeds = {seed for call in calls for seed in call.seeds
-             if call is latest or any((path / f"{each.folder}/seed-{seed}").exists() for each in known.values())}
-    if all(call is latest for call, _ in sources.values()) and len(seeds) == len(latest.seeds):
-        return latest
+    sources = _sources(calls, path)
+    known = {names: _combination(call, at, latest, path) for names, (call, at) in sources.items()}
+    seeds = {*latest.seeds, *(seed for call in calls[:-1] for seed in call.seeds if _has_seed(path, known, seed))}
     used = [call for call in calls if any(call is source for source, _ in sources.values())]
+    if all(call is latest for call in used) and len(seeds) == len(latest.seeds):
+        return latest
+    axes = {axis: tuple(dict.fromkeys(names[i] for names in sources)) for i, axis in enumerate(latest.axes)}
     every = [*itertools.product(*axes.values())]
-    tuned: dict[str, list[Any]] = {}
-    for names, (call, at) in sources.items():
-        for setting, values in call.tuned.items():
-            tuned.setdefault(setting, [None] * len(every))[every.index(names)] = values[at]
     notes = [f"In an earlier call: {note}" for call in used for note in call.notes if note not in latest.notes]
     return latest.model_copy(update={
-        "axes": axes, "seeds": tuple(sorted(seeds)), "tuned": tuned, "trials": _trials(sources), "text": "",
-        "combinations": [known.get(names, Combination(names, None, 0)) for names in every],
+        "axes": axes, "seeds": tuple(sorted(seeds)), "tuned": _tuned(sources, every), "trials": _trials(sources),
+        "text": "", "combinations": [known.get(names, Combination(names, None, 0)) for names in every],
         "headlines": tuple(dict.fromkeys(headline for call in used for headline in call.headlines)),
         "private": all(call.private for call in used), "notes": (*latest.notes, *dict.fromkeys(notes)),
         "shared": max(used, key=lambda call: len(call.tuned)).shared})   # which leaves out what is tuned
 
 
-def _trials(sources: dict[Names, tuple[Manifest, int]]) -> dict[str, list[Any]] | None:
+def _sources(calls: list[Manifest], path: Path) -> Sources:
+    """Earlier calls count only where they have results. An untuned call does not replace a tuned one."""
+    sources: Sources = {}
+    for call in calls:
+        for at, each in enumerate(call.combinations):
+            if each.names in sources and sources[each.names][0].tuned and not call.tuned:
+                continue
+            if call is calls[-1] or each.folder and any((path / each.folder).glob("results-*.json")):
+                sources[each.names] = call, at
+    return sources
+
+
+def _combination(call: Manifest, at: int, latest: Manifest, path: Path) -> Combination:
+    each = call.combinations[at]
+    is_edited = call is not latest and each.folder and has_other_code(path / each.folder, latest.code)
+    return each._replace(marks=(*each.marks, EDITED)) if is_edited else each
+
+
+def _has_seed(path: Path, known: dict[Names, Combination], seed: int) -> bool:
+    return any((path / f"{each.folder}/seed-{seed}").exists() for each in known.values())
+
+
+def _tuned(sources: Sources, every: list[Names]) -> dict[str, list[Any]]:
+    tuned: dict[str, list[Any]] = {}
+    for names, (call, at) in sources.items():
+        for setting, values in call.tuned.items():
+            tuned.setdefault(setting, [None] * len(every))[every.index(names)] = values[at]
+    return tuned
+
+
+def _trials(sources: Sources) -> dict[str, list[Any]] | None:
     rows = []
     for names, (call, _) in sources.items():
         columns = call.trials or {}

@@ -14,7 +14,8 @@ from ..parts.fairness.base import PARTIAL
 from ..runs.figures.over_rounds import started
 from ..runs.notices import Notices
 from ..runs.report.compound import facts_of
-from ..runs.report.methods_text import _guarded, _setup, _software, with_references
+from ..runs.report.methods_setup import attacks_and_privacy, setup
+from ..runs.report.methods_text import _software, with_references
 from ..runs.run import Run
 
 if TYPE_CHECKING:
@@ -65,7 +66,7 @@ def _sentences(runs: Sequence[Run]) -> list[str]:
 
 def _description(run: Run) -> list[str]:
     start = started(run)
-    return [*_setup(run, start), *_guarded(run, start)]
+    return [*setup(run, start), *attacks_and_privacy(run, start)]
 
 
 def _of_seed(fact: str, run: Run) -> str:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 from numbers import Integral
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import numpy as np
 
@@ -114,87 +114,116 @@ def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, te
         >>> print(from_interactions(clicks, user="who", item="page", k=2).report)
         6 rows were read: 6 distinct interactions of 2 users with 4 items, of which 2 are the test set.
     """
-    import pandas as pd
-
     reading: dict[str, Any] = {"names": names, "encoding": encoding, "sheet": sheet}
     roles = {"user": user, "item": item} | ({} if time is None else {"time": time})
-    separate = not splits.is_share(test)
-    if separate and time is not None:
+    if not splits.is_share(test) and time is not None:
         raise BadInput(f"time = {time!r} selects the test set, but test is already a table; give only one of them")
-    table, notes = _table("source", source, reading), list[str]()
-    log, read = _log(table, roles, notes), len(table.frame)
+    notes = list[str]()
+    read = _read(source, roles, test, validation, reading, notes)
+    log, users, items = _distinct_pairs(read.log, roles)
+    x, y = (log[role].to_numpy(np.int64, copy=True) for role in ("user", "item"))
+    held = _held_out(log, x, test, validation)
+    validated = int(held["validation"].sum()) if "validation" in held else 0
+
+    title = name or (Path(source).name if _is_path(source) else UNTITLED)
+    ids_json = np.frombuffer(json.dumps([users, items]).encode(), np.uint8).copy()
+    stored = task_of({"x": x[:, None], "y": y, "ids": ids_json, **held}, {"y": ()}, title, keep_rows)
+    arguments = roles | {"test": test, "validation": validation, "name": name} | reading
+    fields: dict[str, Any] = dict(stored) | {
+        "kind": "other", "metrics": ("loss",), "width": len(items), "k": k,
+        "validation": 0 if validated else validation, "validation_samples": validated,
+        "primary_metric": primary_metric, "made_by": _call(source, arguments)}
+    task = Interactions(**fields)
+    read_from(task, source, test, validation)
+    again = partial(from_interactions, source, user, item, time=time, name=title, **reading)
+    if read.validation_column is not None:   # 0.9 trained on the marked rows
+        earlier_read_as(task, lambda: again(test=test, validation=0).sha256)
+    if read.test_column is not None and not validated:
+        earlier_read_as(task, lambda: again(test=splits.TEST_SHARE).sha256)
+    REPORTS[task.sha256] = InteractionReport(read.rows, len(x), int(held["test"].sum()), len(users), len(items),
+                                             read.unused, tuple(notes))
+    if notes:
+        warnings.warn(f"{title}: {'; '.join(notes)}", stacklevel=3)
+    return task
+
+
+class _Read(NamedTuple):
+    """The interactions of all tables. `log` has the columns "test" and "validation" where the user gave these sets."""
+
+    log: pd.DataFrame
+    rows: int
+    test_column: Any
+    validation_column: Any
+    unused: tuple[str, ...]
+
+
+def _read(source: Any, roles: dict[str, Any], test: Any, validation: Any, reading: dict[str, Any],
+          notes: list[str]) -> _Read:
+    table = _table("source", source, reading)
+    log, rows = _log(table, roles, notes), len(table.frame)
     used = [table.column(column) for column in roles.values()]
     marking, is_marked, marking_notes = validation_column(table, used, test, 0 if _is_one(validation) else validation)
     split, mask, split_notes = split_column(table, used, test, validated=is_marked)
     notes += [*marking_notes, *split_notes]
     if marking is not None and is_marked is not None:
         log, pairs = log[~is_marked[log.index]], log.loc[is_marked[log.index], ["user", "item"]]
-    if separate:
+    if not splits.is_share(test):
         other = _table("test", test, reading)
-        log, read = _with_test_set(log, _log(other, roles, notes), notes), read + len(other.frame)
+        log, rows = _with_test_set(log, _log(other, roles, notes), notes), rows + len(other.frame)
     elif mask is not None:
-        marked, separate = mask[log.index], True
-        if marked.all():
+        if (marked := mask[log.index]).all():
             raise BadInput(f"column {split!r} marks all complete rows as test data; give training rows too")
         log = _with_test_set(log[~marked], log[marked], notes)
-        notes += [] if time is None else [f"time = {time!r} is not used"]
+        notes += [f"time = {roles['time']!r} is not used"] if "time" in roles else []
     if not splits.is_share(validation):
         other = _table("validation", validation, reading)
-        pairs = _log(other, {"user": user, "item": item}, notes)
-        log, read = _with_test_set(log, pairs, notes, "validation"), read + len(other.frame)
+        pairs = _log(other, {role: roles[role] for role in ("user", "item")}, notes)
+        log, rows = _with_test_set(log, pairs, notes, "validation"), rows + len(other.frame)
     elif marking is not None:
         log = _with_test_set(log, pairs, notes, "validation")
+    unused = tuple(str(column) for column in table.frame.columns if column not in (*used, split, marking))
+    return _Read(log, rows, split, marking, unused)
+
+
+def _distinct_pairs(log: pd.DataFrame, roles: dict[str, Any]) -> tuple[pd.DataFrame, list[Any], list[Any]]:
+    """The log with indices for IDs and each pair once, and the IDs of the users and of the items."""
     (user_index, users), (item_index, items) = _indexed(log["user"]), _indexed(log["item"])
     for role, ids in (("user", users), ("item", items)):
         if len(ids) < 2:
             raise BadInput(f"{role} = {roles[role]!r} has only the value {ids[0]!r}; recommendation needs at least two "
                            f"{role}s, so choose another column")
     if len(users) > MOST_USERS:
-        raise BadInput(f"user = {user!r} has {len(users):,} values, above the limit of {MOST_USERS:,}; use a sample")
+        raise BadInput(f"user = {roles['user']!r} has {len(users):,} values, above the limit of {MOST_USERS:,}; use a "
+                       "sample")
     # Sorted, so that neither the split nor the fingerprint depends on the order of the rows.
-    log = log.assign(user=user_index, item=item_index).groupby(["user", "item"], as_index=False).min()
-    x, y = (log[role].to_numpy(np.int64, copy=True) for role in ("user", "item"))
-    share = 1 if _is_one(test) else splits.share_of(test)
-    validated = log["validation"].to_numpy(bool, copy=True) if "validation" in log else np.zeros(len(x), dtype=bool)
-    times = None if time is None else pd.factorize(log["time"], sort=True)[0]
+    return log.assign(user=user_index, item=item_index).groupby(["user", "item"], as_index=False).min(), users, items
+
+
+def _held_out(log: pd.DataFrame, users: np.ndarray, test: Any, validation: Any) -> dict[str, np.ndarray]:
+    """The mask "test", and "validation" unless that is a fraction, which a run draws."""
+    import pandas as pd
+
+    times = pd.factorize(log["time"], sort=True)[0] if "time" in log else None
 
     def drawn(among: np.ndarray, share: float) -> np.ndarray:
         mask = np.zeros_like(among)
-        mask[among] = held_out_per_user(x[among], share, 0, None if times is None else times[among])
+        mask[among] = held_out_per_user(users[among], share, 0, None if times is None else times[among])
         return mask
 
-    held = log["test"].eq(True).to_numpy(bool, copy=True) if separate else drawn(~validated, share)
-    validated = drawn(~held, 1) if _is_one(validation) else validated
-    if not held.any():
-        raise BadInput(("test has no interaction that is not in the training table" if separate else
+    share = 1 if _is_one(test) else splits.share_of(test)
+    validated = log["validation"].to_numpy(bool, copy=True) if "validation" in log else np.zeros(len(log), dtype=bool)
+    tested = log["test"].eq(True).to_numpy(bool, copy=True) if "test" in log else drawn(~validated, share)
+    if not tested.any():
+        raise BadInput(("test has no interaction that is not in the training table" if "test" in log else
                         f"test = {share} leaves the test set empty, because no user has more than "
-                        f"{np.bincount(x).max()} items") + "; raise the test fraction or check the columns")
-
-    title = name or (Path(source).name if _is_path(source) else UNTITLED)
-    ids_json = np.frombuffer(json.dumps([users, items]).encode(), np.uint8).copy()
-    rows = {"x": x[:, None], "y": y, "test": held, "ids": ids_json}
-    if "validation" in log or _is_one(validation):
-        if not validated.any():
-            raise BadInput("validation has no interaction besides the training and test data; give others, or 0")
-        rows["validation"] = validated
-    stored = task_of(rows, {"y": ()}, title, keep_rows)
-    arguments = roles | {"test": test, "validation": validation, "name": name} | reading
-    fields: dict[str, Any] = dict(stored) | {
-        "kind": "other", "metrics": ("loss",), "width": len(items), "k": k,
-        "validation": 0 if validated.any() else validation, "validation_samples": int(validated.sum()),
-        "primary_metric": primary_metric, "made_by": _call(source, arguments)}
-    task = Interactions(**fields)
-    read_from(task, source, test, validation)
-    again = partial(from_interactions, source, user, item, time=time, name=title, **reading)
-    if marking is not None:   # 0.9 trained on the marked rows
-        earlier_read_as(task, lambda: again(test=test, validation=0).sha256)
-    if split is not None and not validated.any():
-        earlier_read_as(task, lambda: again(test=splits.TEST_SHARE).sha256)
-    REPORTS[task.sha256] = InteractionReport(read, len(x), int(held.sum()), len(users), len(items), tuple(
-        str(column) for column in table.frame.columns if column not in (*used, split, marking)), tuple(notes))
-    if notes:
-        warnings.warn(f"{title}: {'; '.join(notes)}", stacklevel=3)
-    return task
+                        f"{np.bincount(users).max()} items") + "; raise the test fraction or check the columns")
+    if _is_one(validation):
+        validated = drawn(~tested, 1)
+    elif "validation" not in log:
+        return {"test": tested}
+    if not validated.any():
+        raise BadInput("validation has no interaction besides the training and test data; give others, or 0")
+    return {"test": tested, "validation": validated}
 
 
 def _is_one(share: Any) -> bool:

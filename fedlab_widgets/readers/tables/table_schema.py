@@ -165,36 +165,57 @@ def converted(column: pd.Series, name: str, sort: str, schema: Schema) -> pd.Ser
     for i, value in enumerate(values):
         if isinstance(value, str):
             values[i] = None if clean(value) in ("", "?") else clean(value)
-        elif hasattr(value, "year") != (sort == "date") or not (sort == "date" or hasattr(value, "__float__")):
+        elif not _is_of_sort(value, sort):
             raise _unreadable(name, sort, value, np.argmax(codes == i))
     places = [i for i, value in enumerate(values) if isinstance(value, str)]
     texts = [values[i] for i in places]
-    layout = column.attrs.get("layout")
-    if schema.get("declared") and layout == {"delimiter": ";", "signs": []} and any("," in text for text in texts):
-        layout = {"delimiter": ";", "signs": [","]}   # programs write semicolons because the comma is taken
-    for formats in _formats(name, sort, schema, layout):
+    for formats in _formats(name, sort, schema, _layout(column, schema, texts)):
         attempts = [parse(texts, how) for how in formats]
         if fitting := [pd.Series(parsed) for parsed, failed in attempts if not failed]:
+            parsed = _unambiguous(fitting, name, sort, texts)
             break
     else:
         how, (parsed, failed) = min(zip(formats, attempts, strict=True), key=lambda attempt: len(attempt[1][1]))
-        if sort == "number" and (other_unit := next((text for text in failed if number_and_unit(text)[1]), None)):
-            raise BadInput(f"column {name!r} contains {other_unit!r:.40}, but in training its unit was "
-                           f"{how['unit'] or 'not written'}; convert to that unit, and write plain numbers")
-        cells = pd.Series([*(None if value is None else str(value) for value in values), None], dtype=object)
-        if sort == "date" or not number_format(name, Texts.of(cells.iloc[codes]), how["decimal"])[0]:
-            raise _unreadable(name, sort, failed[0], np.argmax(codes == values.index(failed[0])))
-        warnings.warn(f"column {name!r} contains {failed[0]!r:.40} among numbers, which counts as "
-                      "missing", stacklevel=2)
-        fitting = [pd.Series(parsed)]   # as in training, a few stray words are missing values
+        _check_stray_words(name, how, failed, codes, values)
+    for i, value in zip(places, pd.Series(parsed), strict=True):
+        values[i] = value
+    distinct = pd.Series([*values, None], dtype=object)
+    return (pd.to_datetime(distinct, utc=True) if sort == "date" else distinct.astype(float)).iloc[codes]
+
+
+def _is_of_sort(value: Any, sort: str) -> bool:
+    is_date = hasattr(value, "year")
+    return is_date if sort == "date" else not is_date and hasattr(value, "__float__")
+
+
+def _layout(column: pd.Series, schema: Schema, texts: list[str]) -> Mapping[str, Any] | None:
+    layout = column.attrs.get("layout")
+    if schema.get("declared") and layout == {"delimiter": ";", "signs": []} and any("," in text for text in texts):
+        return {"delimiter": ";", "signs": [","]}   # programs write semicolons because the comma is taken
+    return layout
+
+
+def _unambiguous(fitting: list[pd.Series], name: str, sort: str, texts: list[str]) -> Any:
+    """The values on which all formats that fit agree. Raises BadInput if they do not."""
     for other in fitting[1:]:
         if (differ := (other != fitting[0]) & other.notna()).any():
             raise BadInput(f"column {name!r}: {texts[differ.argmax()]} can be read in two ways; write "
                            + ("dates as 2023-12-31" if sort == "date" else "numbers without thousands separators"))
-    for i, value in zip(places, fitting[0], strict=True):
-        values[i] = value
-    distinct = pd.Series([*values, None], dtype=object)
-    return (pd.to_datetime(distinct, utc=True) if sort == "date" else distinct.astype(float)).iloc[codes]
+    return fitting[0]
+
+
+def _check_stray_words(name: str, how: Format, failed: list[str], codes: np.ndarray, values: list[Any]) -> None:
+    """As in training, a few stray words among numbers are missing values. Raises BadInput for other `failed` cells."""
+    import pandas as pd
+
+    sort = how["sort"]
+    if sort == "number" and (other_unit := next((text for text in failed if number_and_unit(text)[1]), None)):
+        raise BadInput(f"column {name!r} contains {other_unit!r:.40}, but in training its unit was "
+                       f"{how['unit'] or 'not written'}; convert to that unit, and write plain numbers")
+    cells = pd.Series([*(None if value is None else str(value) for value in values), None], dtype=object)
+    if sort == "date" or not number_format(name, Texts.of(cells.iloc[codes]), how["decimal"])[0]:
+        raise _unreadable(name, sort, failed[0], np.argmax(codes == values.index(failed[0])))
+    warnings.warn(f"column {name!r} contains {failed[0]!r:.40} among numbers, which counts as missing", stacklevel=3)
 
 
 def find_columns(columns: Iterable[Any], names: Sequence[str]) -> dict[str, int]:
@@ -232,18 +253,22 @@ def _formats(name: str, sort: str, schema: Schema, layout: Mapping[str, Any] | N
             yield [{"sort": sort, "order": order} for order in orders]
         yield [{"sort": sort, "order": order} for order in ("dmy", "mdy")]
         return
-    alike = [file for file in files if layout is None or file.get("delimiter", ",") == layout["delimiter"]]
-    if layout and not alike and (layout["delimiter"] == "," or len(layout["signs"]) == 1):   # from another program
-        signs = ["."] if layout["delimiter"] == "," else layout["signs"]
-    else:
-        signs = sorted({file["formats"].get(name, {}).get("decimal") or file.get("decimal") or "."
-                        for file in alike or files}) or ["."]
-        if len(signs) > 1 and layout and len(layout["signs"]) == 1:
-            signs = layout["signs"]
+    signs = _decimal_signs(name, files, layout)
     missing = [word for how in stored for word in how["missing"]]
     unit = next((how["unit"] for how in stored if "unit" in how), "")
     for some in (signs, sorted(".,", key=lambda sign: sign not in signs)):   # ties go to the first
         yield [{"sort": sort, "decimal": sign, "missing": missing, "unit": unit} for sign in some]
+
+
+def _decimal_signs(name: str, files: Sequence[Mapping[str, Any]], layout: Mapping[str, Any] | None) -> list[str]:
+    """Those of the training files with the same delimiter, unless the new file's layout tells its own."""
+    alike = [file for file in files if layout is None or file.get("delimiter", ",") == layout["delimiter"]]
+    if layout and not alike and layout["delimiter"] == ",":   # from another program
+        return ["."]
+    signs = {file["formats"].get(name, {}).get("decimal") or file.get("decimal") or "." for file in alike or files}
+    if layout and len(layout["signs"]) == 1 and (not alike or len(signs) > 1):
+        return layout["signs"]
+    return sorted(signs) or ["."]
 
 
 def _categories(column: pd.Series, learnt: Mapping[str, Any], loosely: bool,

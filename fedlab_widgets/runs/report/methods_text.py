@@ -12,31 +12,20 @@ from itertools import pairwise
 from statistics import mean, stdev
 
 from ...core.data.metrics import NOISE_MARGIN
-from ...core.events import RoundEnded, Started
+from ...core.events import Started
 from ...core.imports import is_parts_module
 from ...core.language import speaking
-from ...core.messages import UPDATE
 from ...core.spec.bibliography import cited
 from ...core.spec.part import Spec, parts_in
-from ...core.text import listed, span
-from ...core.user_code.user_objects import is_custom_class
+from ...core.text import listed
 from ...disparity.group_gaps import Rate, criterion_gaps, group_rates, wilson
 from ...disparity.predictions import ATOMS
 from ...disparity.reading import other_pairs, signed
 from ...engine.forecast import size
-from ...engine.privacy.privacy_record import PrivacyRecord
-from ...experiments.labels import capitalised
-from ...parts.fairness.releases import fairness_phrase
-from ...parts.local.private_settings import without_noise
-from ...parts.privatise.correlated_noise import CorrelatedNoise
-from ...parts.schedule.samplers import AllClients
-from ..privacy.participation import verify_participation
-from ..privacy.privacy_account import account, joint_epsilon
-from ..privacy.privacy_guarantees import guarantees_of
 from ..store.lineage import changes_between
 from ..store.placement import moved
-from .compound import Compound, aggregation_sentence, training_facts
-from .headline import by_group, early_stop
+from .headline import by_group
+from .methods_setup import attacks_and_privacy, has_sent, setup
 from .predictions import (
     favourable_of,
     gap_population,
@@ -50,8 +39,6 @@ from .primary_metric import PrimaryMetric
 from .shortfalls import absences, departures, partial_mitigations
 from .wider_intervals import counts_persons, widened
 
-ENDED = {"stopped": "was stopped", "interrupted": "was interrupted", "failed": "failed", "incomplete": "is incomplete"}
-
 
 def methods_text(run) -> str:
     """What was done, what guarded or attacked it, what was read, and with which software: a paragraph each."""
@@ -60,8 +47,8 @@ def methods_text(run) -> str:
         return f"The run in {run.path} has not started, so there is nothing to report."
     runs = [run, *run.replicates]
     start = replace(start, clients=next(e.clients for e in reversed(run.events) if isinstance(e, Started)))
-    paragraphs = (_earlier(run), [*_setup(run, start), *partial_mitigations(run), *departures(run)],
-                  _guarded(run, start), _sites(run), _results(runs, start), _software(runs, start))
+    paragraphs = (_earlier(run), [*setup(run, start), *partial_mitigations(run), *departures(run)],
+                  attacks_and_privacy(run, start), _sites(run), _results(runs, start), _software(runs, start))
     return with_references("\n\n".join(filter(None, (" ".join(lines) for lines in paragraphs))), [run.experiment])
 
 
@@ -102,118 +89,6 @@ def _sites(run):
             yield f"With about 95% confidence, that noise changed the last {metric.label} by at most {amount}."
 
 
-def _setup(run, start):
-    e, clients = run.experiment.as_it_works(), _clients(run, start)
-    if e.local.protected_unit and PrivacyRecord(run.experiment, run.events).adds_no_noise("local"):
-        e = e.model_copy(update={"local": without_noise(e.local)})
-    yield f"We used {e.task.phrase()}; the test set has {start.test_rows:,} samples."
-    if len(start.groups) < 2:
-        e = e.model_copy(update={"partition": e.partition.without_groups()})
-    if start.pooled:
-        yield (f"The other samples were partitioned {e.partition.phrase()}. One model was trained on all "
-               f"{start.pooled:,} training samples, and the clients kept their validation samples.")
-    elif e.partition.pools:
-        yield f"The other samples were partitioned {e.partition.phrase()}. A single client held them, {_held(start)}."
-    elif clients == 1:
-        yield f"A single client held all other data, {_held(start)}."
-    else:
-        yield (f"The other samples were partitioned among {f'{clients:,} ' if clients else ''}clients "
-               f"{e.partition.phrase()}.")
-        everyone = len(start.clients) == clients or e.partition.splits_columns
-        panel = "" if everyone else f" of a fixed evaluation subset of {len(start.clients):,}"
-        yield f"Each client{panel} had {_held(start)}."
-    roles = (run._folder.schema() or {}).get("roles", {})
-    for role, called in {"outcome": "target", "sensitive": "sensitive attribute"}.items():
-        if columns := roles.get(role):
-            yield f"The {called} was “{columns if isinstance(columns, str) else ', '.join(columns)}”."
-    if "samples_per_id" in start.settings:
-        yield "The samples of one ID were held out together, and intervals and null ranges treat them as dependent."
-    if persons := start.settings.get("persons"):
-        yield f"The clients trained on {sum(persons):,} persons in all, and on at least {min(persons):,} each."
-    for whom, why in {"groups": "For group fairness,", "clients": "For fairness among clients,"}.items():
-        if said := [fairness_phrase(f, e) for f in e.fairness if f.fair_between == whom]:
-            yield f"{why} {listed(said)}."
-    nets = sorted({(c["net"], c["weights"]) for c in start.clients if "net" in c})
-    weights = listed(f"model {k} has {n:,}" for k, n in nets) if nets else f"it has {start.parameters:,}"
-    yield f"The model was {e.net.phrase()}; {weights} {'trainable ' * e.net.needs_rows}parameters."
-    if loss := start.settings.get("loss"):
-        yield f"The loss was {loss}."
-    if e.per_architecture:
-        yield "Each architecture had its own global model, and updates were aggregated within each architecture."
-    if clients == 1 and not _sent(run):
-        yield f"Each round consisted of {e.local.phrase()}."
-    else:
-        began = "clients" if e.partition.splits_columns else f"{e.distribute.phrase()} and"
-        start_from = f"{began} ran {e.local.phrase()}."
-        told = _left_out(e.schedule, clients)
-        when = "In each round, apart from any absences," if e.task.at_sites else "In each round"
-        chosen = f"{when} {_as_it_samples(e.schedule, clients).phrase()}"
-        whole = told + capitalised(start_from) if told else f"{chosen}; {start_from}"
-        yield Compound(whole, [told.rstrip() or f"{chosen}.", *training_facts(e)])
-        if _sent(run) and not _only_side_messages(run):
-            yield aggregation_sentence(e)
-    if e.network.timed:
-        yield (f"In the simulation {e.network.phrase()}; the simulated training time was "
-               f"{span(run.history.get('simulated', run.history.seconds).sum())}.")
-    if (steps := e.adaptation_steps) is not None:
-        shots = f"at most {e.evaluate.adapt_shots:,}" if e.evaluate.adapt_shots else "all"
-        yield (f"Clients that never trained were evaluated separately, before and after {steps:,} SGD "
-               f"step{'s' * (steps != 1)} at a learning rate of {e.evaluate.adapt_lr:g} on {shots} of their training "
-               "samples.")
-    if e.personalise is not None:
-        yield f"{capitalised(e.personalise.phrase())}."
-    done, seeds = len(run.history), [r.experiment.seed for r in (run, *run.replicates)]
-    short = "" if run.status == "finished" else f" of the planned {e.rounds:,} (the run {ENDED[run.status]})"
-    if why := early_stop(run):
-        short = f" of at most {e.rounds:,} ({why})"
-    length = f"We trained for {done:,} round{'s' * (done != 1)}{short}"
-    seeded = f"seed {seeds[0]}" if len(seeds) == 1 else f"one run for each of the seeds {listed(map(str, seeds))}"
-    yield Compound(f"{length}, in {e.precision}, with {seeded}.",
-                   [f"{length}.", f"We computed in {e.precision}.", f"We used {seeded}."])
-
-
-def _guarded(run, start):
-    e = run.experiment.as_it_works()
-    if e.attack is not None:
-        liars, seen = sum(c["liar"] for c in start.clients), len(start.clients)
-        where = "clients" if seen == _clients(run, start) else "evaluation clients"
-        who = (f"{liars:,} {'was malicious: it' if liars == 1 else 'were malicious: they'} "
-               f"{e.attack.phrase()}") if liars else "none was malicious"
-        yield f"Of the {seen:,} {where}, {who}."
-    for probe in e.probe:
-        yield f"{capitalised(probe.phrase())}."
-    guarantees = guarantees_of(run)
-    promise = e.local.own_account or e.local.optimiser_in_force.own_account
-    record = PrivacyRecord(run.experiment, run.events)
-    if promise and not start.pooled and not record.adds_no_noise("local"):
-        yield f"{capitalised(promise)}."
-    wrong = any(guarantee.warning for guarantee in guarantees)
-    for guarantee in guarantees:
-        if guarantee.epsilon != math.inf and not wrong:
-            facts = [f"The guarantee was {guarantee._amount}", f"These terms applied. {guarantee.conditions}"]
-            yield Compound(f"Privacy guarantee: {guarantee.terms}", facts)
-    caveats = dict.fromkeys(caveat for guarantee in guarantees for caveat in guarantee.caveats)
-    yield from (caveat.without_fix.sentence for caveat in caveats)
-    if not wrong and not joint_epsilon(run) and any(0 < (each.epsilon or 0) < math.inf for each in guarantees):
-        yield "This epsilon holds for one run; further runs on the same data, such as other seeds, add to it."
-    if e.privatise is None or record.adds_no_noise("privatise"):
-        return
-    spent, used = run.history.epsilon.dropna(), start.settings
-    z = used.get("noise_multiplier")
-    yield f"{capitalised(e.privatise.phrase())}" + ("." if z is None else f", with a noise multiplier of {z:.4g}.")
-    ledger = account(run)
-    if len(spent) and ledger is not None and not wrong:
-        yield (f"This epsilon is that of {len(run.history):,} rounds (accountant: {ledger.method}), and does not cover "
-               "the per-client metrics and losses reported here.")
-        if together := joint_epsilon(run):
-            yield (f"Each epsilon holds for one run. The runs with {1 + len(run.replicates)} seeds share their "
-                   f"clients' data and together have epsilon {together:.3g}.")
-        if isinstance(e.privatise, CorrelatedNoise):
-            yield f"{capitalised(verify_participation(run))}."
-    if z == 0:
-        yield "No noise was added, so there is no privacy guarantee."
-
-
 # --- what was read --------------------------------------------------------------------------------------------------
 
 def _results(runs, start):
@@ -234,7 +109,7 @@ def _results(runs, start):
     yield from _test_result(run, start, ends, own)
     yield from _further_results(run, PrimaryMetric.of([start]), ends, clients)
     yield from _disparity(run, start, last, private_of(runs[0]))   # its epsilon covers all evaluations
-    if _sent(run):
+    if has_sent(run):
         up, down = size(run.history.bytes_up.sum()), size(run.history.bytes_down.sum())
         yield (f"Clients uploaded {up} and downloaded {down} in total, over {run.history.trips.iloc[-1]:,.0f} client "
                "updates.")
@@ -354,59 +229,6 @@ def _software(runs, start):
         for before, now in pairwise(event for event in run.events if isinstance(event, Started)):
             if changes := moved(before.settings, now.settings):
                 yield f"From round {now.round + 1:,}, {which} continued with {listed(changes)}."
-
-
-# --- small things ---------------------------------------------------------------------------------------------------
-
-def _clients(run, start) -> int | None:
-    """How many clients there are, where spec or record say so."""
-    few = len(start.clients) < run.experiment.evaluate.clients   # then the panel is everybody
-    few = few and not run.experiment.partition.splits_columns
-    recorded = None if start.pooled else (start.federation or {}).get("count")
-    return run.experiment.stated_clients or (len(start.clients) if few else recorded)
-
-
-def _as_it_samples(schedule, clients):
-    """The schedule with what its sampler amounts to among these clients. A user's subclass may sample otherwise."""
-    sampler = dict(schedule).get("sampler")
-    if not sampler or not clients or is_custom_class(sampler):
-        return schedule
-    return schedule.model_copy(update={"sampler": sampler._among(clients)})
-
-
-def _left_out(schedule, clients) -> str:
-    """Who took part where some clients were left out; "" where nobody was."""
-    some = getattr(schedule, "clients", None)
-    if share := dict(schedule).get("unseen"):
-        return f"A fraction {share:g} of the clients was held out, and of the rest in each round {schedule.phrase()}. "
-    if not some or len(some) == clients:
-        return ""
-    of = f"Of the {f'{clients:,} ' if clients else ''}clients, {len(some):,}"
-    if isinstance(schedule.sampler, AllClients) and not schedule.dropout:
-        return f"{of} participated, {'all of them ' if len(some) > 1 else ''}in every round. "
-    were = "were" if len(some) > 1 else "was"
-    these = "these" if len(some) > 1 else "this one"
-    return f"{of} {were} eligible, and of {these} in each round {_as_it_samples(schedule, len(some)).phrase()}. "
-
-
-def _held(start) -> str:
-    """Rows of the panel's clients, from the fewest to the most."""
-    def span(key):
-        low, high = (f(c[key] for c in start.clients) for f in (min, max))
-        return f"{low:,}" if low == high else f"{low:,} to {high:,}"
-
-    return f"{span('train')} training and {span('held_out')} validation samples"
-
-
-def _sent(run) -> bool:
-    return not len(run.history) or bool(run.history.bytes_up.sum() + run.history.bytes_down.sum())
-
-
-def _only_side_messages(run) -> bool:
-    """Whether clients sent something, but never an update, so that the codec and the aggregator had nothing to do."""
-    kinds = {kind for event in run.events if isinstance(event, RoundEnded) and event.bytes_by_kind
-             for kind in event.bytes_by_kind["up"]}
-    return bool(kinds) and UPDATE not in kinds
 
 
 def _over(ends, column, metric) -> str:

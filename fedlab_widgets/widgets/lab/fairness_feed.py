@@ -69,27 +69,14 @@ class FairnessFeed:
             yield criterion
 
     def _compute(self, runs: Sequence[PlottedRun], criterion: str, ended: bool, spoken: str) -> None:
-        now, choices = runs[0], runs[0].choices
-        for run in runs if criterion != "parity" else ():
-            first = _predictions(run)
-            if first is None or criterion not in first.criteria:
-                continue
-            for event in [event for event in reversed(run.events) if isinstance(event, Evaluated) and event.counts]:
-                if ending() or self.board.criterion != criterion or self.board.runs()[0] is not now:
-                    self._asked = ()
-                    return
-                if event.round not in run.judged.get(criterion, ()):
-                    run.add_judged(criterion, event.round, _values(first.under(criterion), event))
-            if run is not now and run.place == now.against and first.has_null_ranges:   # its bar of bits is drawn too
-                last = max(event.round for event in run.events if isinstance(event, Evaluated) and event.counts)
-                if "unique_hi" not in run.judged[criterion][last]:
-                    run.add_judged(criterion, last, _null_ranges(first.under(criterion)))
-        # During training, null ranges follow the schedule of the recorded ones.
-        ranged = [event.round for event in now.events if isinstance(event, Evaluated)
-                  and (_has_counts(event) if ended else "unique_hi" in event.metrics)]
-        if not ranged or (not ended and "unique_hi" in now.judged.get(criterion, {}).get(max(ranged), ())):
+        now = runs[0]
+        choices = now.choices
+        if criterion != "parity" and not all(self._judge(run, now, criterion) for run in runs):
+            self._asked = ()
             return
-        found = _predictions(now, max(ranged))
+        if (round := _round_for_ranges(now, criterion, ended)) is None:
+            return
+        found = _predictions(now, round)
         if found is None or not found.has_null_ranges or (found.private and not found.band):
             return
         found = found.under(criterion)
@@ -99,12 +86,38 @@ class FairnessFeed:
                 row[f"{atom.name}_from"], row[f"{atom.name}_to"] = atom.interval
             with speaking(spoken):
                 now.advice[criterion] = advice(found, now.made)
-        now.add_judged(criterion, max(ranged), row)
+        now.add_judged(criterion, round, row)
         if ended and self.board.shows_choices and now.path and criterion not in choices:
             from .threshold_table import choices_of
 
             with speaking(spoken):
                 choices[criterion] = choices_of(now.path, found, now.made)
+
+    def _judge(self, run: PlottedRun, now: PlottedRun, criterion: str) -> bool:
+        """Add a run's values under a criterion, the latest first. False if the board has moved on meanwhile."""
+        first = _predictions(run)
+        if first is None or criterion not in first.criteria:
+            return True
+        evaluations = [event for event in run.events if isinstance(event, Evaluated) and event.counts]
+        for event in reversed(evaluations):
+            if ending() or self.board.criterion != criterion or self.board.runs()[0] is not now:
+                return False
+            if event.round not in run.judged.get(criterion, ()):
+                run.add_judged(criterion, event.round, _values(first.under(criterion), event))
+        if run is not now and run.place == now.against and first.has_null_ranges:   # its bar of bits is drawn too
+            last = max(event.round for event in evaluations)
+            if "unique_hi" not in run.judged[criterion][last]:
+                run.add_judged(criterion, last, _null_ranges(first.under(criterion)))
+        return True
+
+
+def _round_for_ranges(run: PlottedRun, criterion: str, ended: bool) -> int | None:
+    """The round that needs null ranges, if any. During training, they follow the schedule of the recorded ones."""
+    evaluations = [event for event in run.events if isinstance(event, Evaluated)]
+    if ended:
+        return max((event.round for event in evaluations if _has_counts(event)), default=None)
+    last = max((event.round for event in evaluations if "unique_hi" in event.metrics), default=None)
+    return None if last is None or "unique_hi" in run.judged.get(criterion, {}).get(last, ()) else last
 
 
 def advice(found: Predictions, e: Experiment) -> Advice:

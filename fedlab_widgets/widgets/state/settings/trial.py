@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import product
 from typing import Any
 
 from ....core.advice import advising
@@ -75,43 +76,67 @@ def beside(now: Experiment, changes: Changes, fixed: Mapping[str, Any]) -> tuple
     Returns:
         The other slots and all changes, or None.
     """
-    from ....experiments.recipes import BOOK
 
-    def fits(changes: Changes) -> bool:
-        return tried(now, changes, fixed)[0] is not None
+    def fits(extra: Changes) -> bool:
+        return tried(now, changes | extra, fixed)[0] is not None
 
     # What a schedule has brought leaves with it. A recipe's might end the federation.
-    if "distribute" not in changes and fits(broadcast := {**changes, "distribute": USUAL.distribute}):
-        return ("distribute",), broadcast
-    seen = []
-    books: list[Experiment] = []
-    for extended in (False, True):  # a part without a recipe fits where one that extends it does
-        books = books or [
-            b.experiment for b in BOOK.values() if all(_has(b.experiment, p, v, extended) for p, v in changes.items())
-        ]
+    if "distribute" not in changes and fits(broadcast := {"distribute": USUAL.distribute}):
+        return ("distribute",), changes | broadcast
+    recipes = _recipes_with(changes, extended=False) or _recipes_with(changes, extended=True)
     kept = {*map(slot_of, changes), *(slot for slot, part in now if supplied_in(part))}
     free = [slot for slot in (*TRAINING, "net") if slot not in kept]
-    here = not books or any(not e.task.apart or type(e.task) is type(now.task) for e in books)
-    for e in books:
-        for slot in free if here else ():
-            extra = {slot: getattr(e, slot)}
-            if extra[slot] != getattr(USUAL, slot) and extra not in seen:
-                seen.append(extra)
-                if fits({**changes, **extra}):
-                    return (slot,), {**changes, **extra}
-    for data in (*[()] * here, [slot for slot in DATA if slot not in kept]):
-        for e in (e for e in (*books, USUAL) if not data or e.task.apart or now.task.apart):
-            extra, whole = _differing(e, now, free), _differing(e, now, data)
-            if e.partition.splits_columns != now.partition.splits_columns and "partition" not in kept:
-                whole["partition"] = e.partition  # a vertical method and its partition need each other
-            if len(extra | whole) > 1 and fits({**changes, **extra, **whole}):
-                for slot in tuple(extra):
-                    fewer = {s: v for s, v in extra.items() if s != slot}
-                    extra = fewer if fits({**changes, **fewer, **whole}) else extra
-                extra = whole | extra
-                if len(extra) > 1 or not fits(extra):  # else it is a choice that can be made elsewhere
-                    return tuple(extra), {**changes, **extra}
+    suits_data = not recipes or any(not e.task.apart or type(e.task) is type(now.task) for e in recipes)
+    if suits_data and (extra := next(filter(fits, _single_slots(recipes, free)), None)):
+        return tuple(extra), changes | extra
+    for data, training in _combinations(now, recipes, kept, free, suits_data):
+        if len(training | data) > 1 and fits(training | data):
+            extra = data | _fewest(training, data, fits)
+            # Otherwise it is a choice that can be made elsewhere.
+            if len(extra) > 1 or tried(now, extra, fixed)[0] is None:
+                return tuple(extra), changes | extra
     return None
+
+
+def _recipes_with(changes: Changes, extended: bool) -> list[Experiment]:
+    """Those that have the chosen parts. A part without a recipe fits where one that has `extended` it does."""
+    from ....experiments.recipes import BOOK
+
+    recipes = (recipe.experiment for recipe in BOOK.values())
+    return [e for e in recipes if all(_has(e, path, choice, extended) for path, choice in changes.items())]
+
+
+def _single_slots(recipes: list[Experiment], slots: list[str]) -> Iterator[Changes]:
+    """Each part of the recipes that is not the default, once."""
+    seen = []
+    for e, slot in product(recipes, slots):
+        extra = _differing(e, USUAL, [slot])
+        if extra and extra not in seen:
+            seen.append(extra)
+            yield extra
+
+
+def _combinations(
+    now: Experiment, recipes: list[Experiment], kept: set[str], free: list[str], suits_data: bool
+) -> Iterator[tuple[Changes, Changes]]:
+    """What each recipe would change in the data and in the training: first on the present data, if they suit."""
+    data_slots = [slot for slot in DATA if slot not in kept]
+    for slots, e in product([[], data_slots] if suits_data else [data_slots], (*recipes, USUAL)):
+        if slots and not (e.task.apart or now.task.apart):
+            continue
+        data = _differing(e, now, slots)
+        if e.partition.splits_columns != now.partition.splits_columns and "partition" not in kept:
+            data["partition"] = e.partition  # a vertical method and its partition need each other
+        yield data, _differing(e, now, free)
+
+
+def _fewest(training: Changes, data: Changes, fits: Callable[[Changes], bool]) -> Changes:
+    """The changes to the training, without those that it can do without."""
+    for slot in tuple(training):
+        fewer = {other: part for other, part in training.items() if other != slot}
+        if fits(fewer | data):
+            training = fewer
+    return training
 
 
 def _has(e: Experiment, path: str, choice: Any, extended: bool = False) -> bool:
