@@ -26,6 +26,10 @@ class Call(NamedTuple):
     answer: str
     node: ast.Call
 
+    def submitted(self) -> str:
+        """The code that passes a student's answer; "" if the widget takes it."""
+        return self.answer or (self.question.wanted if self.question.check else "")
+
 
 def parse(code: str) -> ast.Module:
     """The syntax tree of a cell, without IPython's magics; empty if it is not Python."""

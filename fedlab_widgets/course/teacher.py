@@ -20,6 +20,7 @@ from ..widgets.kit.glossary import GLOSSARY
 from .folder import FIRST, course_source
 from .lesson import Call, Lesson, parse
 from .questions import Question
+from .starter_code import refuse_solved
 
 DEFINED = re.compile(r"^(?:def|class) (\w+)", re.M)
 SOLUTION = "\n\n\n# Complete the code above, then delete the lines below.\n### BEGIN SOLUTION\n{}\n### END SOLUTION"
@@ -39,6 +40,8 @@ def teacher_folder(target: Path, course: Path | None = None) -> Path:
     written = ["solved", "notes", "slides", "questions.md", "terms.md", *(f"source/{each.path.stem}" for each in found)]
     if taken := [name for name in written if os.path.lexists(target / name)]:
         raise BadInput(f"{target} already contains {taken[0]}; choose another folder")
+    for lesson in found:
+        refuse_solved(lesson)
     try:
         for folder in ("solved", "notes"):
             (target / folder).mkdir(parents=True)
@@ -134,7 +137,7 @@ def _solved(lesson: Lesson) -> list[dict]:
 
 def _assignment(lesson: Lesson) -> Iterator[dict]:
     """The cells for nbgrader. It locks a graded cell and grades it as a whole, so each question gets its own."""
-    tasks = {_submitted(call): call.question for code in lesson.code for call in lesson.calls(code)
+    tasks = {call.submitted(): call.question for code in lesson.code for call in lesson.calls(code)
              if call.question.check}
     later = [question.name for question in lesson.questions]
     for cell in lesson.note["cells"]:
@@ -145,7 +148,7 @@ def _assignment(lesson: Lesson) -> Iterator[dict]:
             asked, metadata = lesson.asked_in(code), dict[str, Any]()
             del later[:len(asked)]   # a question that is asked again is graded the last time
             marked = {one.name: one for one in asked if one.has_key and not one.prediction and one.name not in later}
-            code = lesson.answered(code, _submitted if marked else lambda call: call.answer)
+            code = lesson.answered(code, Call.submitted if marked else lambda call: call.answer)
             if marked:
                 code += _hidden_tests(lesson, marked.values())
                 metadata = _nbgrader(next(iter(marked)), grade=True, locked=True, points=len(marked))
@@ -168,11 +171,6 @@ def _hidden_tests(lesson: Lesson, questions: Iterable[Question]) -> str:
 def _nbgrader(name: str, **what: Any) -> dict:
     return {"nbgrader": {"schema_version": 3, "grade_id": quote(name, safe="").replace("%", "_").replace(".", "_"),
                          "grade": False, "locked": False, "solution": False, "task": False, **what}}
-
-
-def _submitted(call: Call) -> str:
-    """The code that passes a student's answer; "" if the widget takes it."""
-    return call.answer or (call.question.wanted if call.question.check else "")
 
 
 def _right(call: Call) -> str:
