@@ -217,7 +217,7 @@ def _note(panel: Panel) -> str:
 
 
 def _headings(panel: Panel) -> list[str]:
-    remark = translate("Mitigation acts only after the last round") if panel.acts_at_end else ""
+    remark = translate("Mitigated only at the end") if panel.acts_at_end else ""
     return [text for text in (panel.title, remark) if text]
 
 

@@ -97,6 +97,6 @@ def _about_hidden_groups(release: Release, plan: Plan, hidden: list[str]) -> Ite
     names, compares_others = listed(map(repr, hidden)), len(plan.world.data.groups) - len(hidden) > 1
     result = "may leave them as they are" if compares_others else "may spend its budget without acting"
     can_share = plan.world.noise_shares == 1 < plan.world.clients and not release.per_client
-    fix = "share the noise with local.shared_by, " * can_share + "use a larger epsilon, or merge small groups"
+    fix = "set local.shared_by, " * can_share + "use a larger epsilon, or merge small groups"
     yield Problem(f"the privacy noise is likely to hide the counts of {names}, so fairness = {release.part._title} "
                   f"{result}", fix, ("fairness", "local"))

@@ -56,7 +56,10 @@ def propose(task: Arrays, stored: Mapping[str, Any], protects_clients: bool) -> 
     fields: dict[str, Any] = {"outcome": roles["outcome"], "numbers": numbers, "categories": categories}
     if roles.get("sensitive"):
         fields |= {"sensitive": roles["sensitive"], "groups": task.groups}
-    return Proposal(Schema(**fields, **_outcome_fields(task)), notes)
+    schema, width = Schema(**fields, **_outcome_fields(task)), sum(len(column["features"]) for column in columns)
+    if len(schema.features) != width:
+        notes.append(f"A model then has {len(schema.features)} inputs instead of {width}.")
+    return Proposal(schema, notes)
 
 
 def rounded(mean: float, deviation: float) -> tuple[float, float]:
