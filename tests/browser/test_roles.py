@@ -12,9 +12,9 @@ import pytest
 pytestmark = [pytest.mark.browser, pytest.mark.release]
 expect = pytest.importorskip("playwright.sync_api").expect
 expect.set_options(timeout=120_000)
-# JupyterLab 3 is the last that draws ipywidgets 7.
+# JupyterLab 3 is the last that draws ipywidgets 7. Its version 3.6 needs y-py, which has no build for Python 3.14.
 OLDER = ("ipywidgets==7.7.1", "ipykernel==6.17.1", "ipython==7.34.0", "plotly==5.24.1", "anywidget==0.9.21",
-         "jupyterlab==3.6.8", "jupyterlab_widgets<2")
+         "jupyterlab==3.5.3", "jupyterlab_widgets<2")
 # Of 100 women at each branch so many get a loan, and 50 of 100 men: (45 + 40 + 35) / 8 = 15 points fewer.
 LOANS = {"Basel": 50, "Bern": 50, "Biel": 50, "Chur": 5, "Lugano": 15, "Olten": 50, "Sitten": 50, "Thun": 10}
 BANK = "branch,sex,loan_granted,repaid\n" + "".join(
