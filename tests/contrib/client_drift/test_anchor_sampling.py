@@ -181,7 +181,8 @@ def test_on_digits_it_ends_where_fedavg_does(played):
         return sum([event.metrics["accuracy"] for event, _ in played(e.changed(seed=seed), fl.Stacked())[1]
                     if isinstance(event, Evaluated) and "accuracy" in event.metrics][-1] for seed in range(3)) / 3
 
-    best = accuracy(fl.recipe("fedamd").changed(local=fl.SGD(steps=10, lr=0.4)))   # the best of 0.1, 0.2 and 0.4
+    fedavg = fl.recipe("fedamd").changed(method=fl.FedAvg(), local=fl.SGD(steps=10, lr=0.4))
+    best = accuracy(fedavg)   # 0.4 is the best rate of 0.1, 0.2 and 0.4
     for name in ("fedamd", "fedamd-sequential"):
         e = fl.recipe(name)
         ours, alike = accuracy(e), accuracy(e.changed(local=fl.SGD(steps=10, lr=e.local.lr)))
