@@ -185,6 +185,6 @@ def test_on_digits_it_ends_where_fedavg_does(played):
     best = accuracy(fedavg)   # 0.4 is the best rate of 0.1, 0.2 and 0.4
     for name in ("fedamd", "fedamd-sequential"):
         e = fl.recipe(name)
-        ours, alike = accuracy(e), accuracy(e.changed(local=fl.SGD(steps=10, lr=e.local.lr)))
+        ours, alike = accuracy(e), accuracy(e.changed(method=fl.FedAvg(), local=fl.SGD(steps=10, lr=e.local.lr)))
         print(f"{name}: {ours:.3f}, FedAvg with its step size {alike:.3f}, with one of 0.4 {best:.3f}")
         assert ours >= alike - 0.01 and abs(ours - best) < 0.02
