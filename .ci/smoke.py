@@ -47,8 +47,11 @@ def readme_and_lab() -> None:
 def dp_sgd_and_export() -> None:
     """A table trains within its budget, and the exported script predicts as the run does."""
     table = Path("tumours.csv")
-    load_breast_cancer(as_frame=True).frame.to_csv(table, index=False)
-    experiment = fl.Experiment(task=fl.from_file(table, target="target"), partition=fl.IID(clients=2), rounds=10)
+    tumours = load_breast_cancer(as_frame=True)
+    tumours.frame.to_csv(table, index=False)
+    scales = {name: (column.mean(), column.std()) for name, column in tumours.data.items()}  # the table is public
+    schema = fl.Schema(outcome="target", labels=[0, 1], numbers=scales)
+    experiment = fl.Experiment(task=fl.from_file(table, schema=schema), partition=fl.IID(clients=2), rounds=10)
     run = fl.run(experiment.changed(local=experiment.local.private(epsilon=8)), progress=False)
     last = run.history.iloc[-1]
     assert 7.9 < last.epsilon <= 8 and last.accuracy > 0.85, last
