@@ -123,7 +123,13 @@ def test_parts(cls):
 @pytest.mark.release
 @pytest.mark.parametrize("cls", PARTS, ids=lambda cls: f"{cls.slot}-{cls.name}")
 def test_parts_on_an_apple_gpu(gpu, run, refused, cls):
+    if getattr(cls, "is_hook", False):
+        pytest.skip("it runs only with the method that has this hook")
     e = toy.Case(cls()).experiment(rounds=2)
+    if cls in (fl.LocalLayers, fl.PooledTraining, fl.DifferentNets):   # the toy's uniform weights would have no effect
+        e = e.changed(aggregate=fl.Mean())
+    if cls is fl.Replay:   # its checkpoints hold samples, which only bundled data allow by default
+        e = e.changed(task=fl.Digits())
     with gpu(kind="mps"):
         if any(e.local.name == fl.recipe(name).local.name for name in NEED_FLOAT64):
             refused(lambda: run(e, "mps"), "float64", "device=cpu")
