@@ -1,10 +1,9 @@
 """A round of each benchmark work beside the raw loop, in one process: `pytest tests/speed -m release -n 0 -s`.
 
-Timings are printed beside those of baseline.json (a shared machine) and judged by people: a busy machine
-may halve a ratio. What can fail here is that both sides no longer do the same work.
+Compare the printed timings with the manual's measurements: a busy machine may halve a ratio.
+What can fail here is that both sides no longer do the same work.
 """
 
-import json
 import sys
 from pathlib import Path
 from subprocess import run
@@ -15,7 +14,6 @@ from fedlab_widgets.cli.bench import SWEEP, WORKS, compare
 from fedlab_widgets.cli.bench.extras import extras
 from fedlab_widgets.engine.execution.executors import Stacked
 
-BASELINE = json.loads(Path(__file__).with_name("baseline.json").read_text(encoding="utf-8"))
 pytestmark = pytest.mark.release
 REPEATS = {"W2": 2}
 
@@ -28,25 +26,23 @@ def test_a_round_beside_the_raw_loop(name, way, benchmark):
     executor = None if way == "auto" else Stacked(way=way)
     found = benchmark.pedantic(compare, (name, REPEATS.get(name, 5), executor), rounds=1)
     benchmark.extra_info.update(found)
-    was = BASELINE["ratio_raw"][f"{name} {way}"]
-    print(f"\n{name} {way}: {found['ms_round']:.1f} ms, {found['ratio_raw']:.1f} times the raw loop (baseline {was})")
+    print(f"\n{name} {way}: {found['ms_round']:.1f} ms, {found['ratio_raw']:.1f} times the raw loop")
     assert found["steps_agree"] and sum(found["shares"].values()) == pytest.approx(1)
 
 
 @pytest.mark.parametrize("name", ["W1", "W3"])
 def test_what_comes_on_top_of_averaging(name, benchmark):
-    found = benchmark.pedantic(extras, (name, 7, Stacked(workers=1)), rounds=1)
+    found = benchmark.pedantic(extras, (name, 7, "cpu"), rounds=1)
     benchmark.extra_info.update(found)
-    print("\n" + ", ".join(f"{what} {part:+.0%} (baseline {BASELINE['extras'][name][what]:+.0%})"
-                           for what, part in found.items()))
-    assert set(found) == set(BASELINE["extras"][name])
+    print("\n" + ", ".join(f"{what} {part:+.0%}" for what, part in found.items()))
+    assert set(found) == {"evaluation", "scaffold", "feddyn", "fedprox", "dp clipping", "top k"}
 
 
 @pytest.mark.parametrize("name", SWEEP)
 def test_registered_clients(name, benchmark):
     found = benchmark.pedantic(compare, (name, 15), {"raw": False}, rounds=1)
     benchmark.extra_info.update(found)
-    print(f"\n{name}: {found['ms_round']:.1f} ms (baseline {BASELINE['sweep'][name]})")
+    print(f"\n{name}: {found['ms_round']:.1f} ms")
     assert found["steps"] == 300
 
 
