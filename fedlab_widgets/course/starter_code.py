@@ -51,7 +51,11 @@ def _complete_exercises(lesson: Lesson, code: str) -> list[Call]:
 
 
 def _has_gap(definition: ast.AST) -> bool:
-    return any(isinstance(node, ast.Expr) and ast.unparse(node) == "..." for node in ast.walk(definition))
+    """Whether one of its functions is only `...` and a docstring. Elsewhere the dots may be left beside a solution."""
+    bodies = (node.body for node in ast.walk(definition) if isinstance(node, ast.FunctionDef))
+    return any(
+        all(isinstance(each, ast.Expr) and isinstance(each.value, ast.Constant) for each in body) for body in bodies
+    )
 
 
 def _is_installed(lesson: Lesson) -> bool:
