@@ -25,9 +25,9 @@ def refuse_solved(lesson: Lesson) -> None:
         return f"{lesson.answered(code, Call.submitted)}\nfrom {__package__}.questions import find\nassert {passes}"
 
     for cell in run_notebook(lesson.path, with_assertion, lesson.copy_files)["cells"]:
-        calls = complete.get(cell["source"]) if cell["cell_type"] == "code" else None
-        if calls and not any(output["output_type"] == "error" for output in cell["outputs"]):
-            names = " or ".join(map(Call.submitted, calls))
+        is_checked = cell["cell_type"] == "code" and cell["source"] in complete
+        if is_checked and not any(output["output_type"] == "error" for output in cell["outputs"]):
+            names = " or ".join(map(Call.submitted, complete[cell["source"]]))
             raise BadInput(
                 f"{lesson.path}: {names} already passes its check, so students would get the solution; put the "
                 "starter code back, and keep yours in the question's `solution`"

@@ -110,7 +110,7 @@ def test_it_follows_the_round_with_the_recorded_bits(run):
     assert tips(disparity_picture(shown, reference=shown)) == 2 * tips(disparity_picture(shown))
     assert disparity_picture(shown, 0) == disparity_picture(PlottedRun.blank(run.experiment)) == ""
     with speaking("de"):
-        assert "nach der letzten Runde" in disparity_picture(shown, 1, "odds")
+        assert "erst am Ende" in disparity_picture(shown, 1, "odds")
 
 
 def test_a_page_that_hides_counts_has_equal_dots_and_no_numbers_of_people(run):
