@@ -41,21 +41,27 @@ def _passes(call: Call) -> str:
 
 def _complete_exercises(lesson: Lesson, code: str) -> list[Call]:
     """The coding questions of a cell whose answer has no gap for the students."""
-    unfinished = {
-        node.name
-        for each in lesson.code
-        for node in parse(each).body
-        if isinstance(node, ast.FunctionDef | ast.ClassDef) and ("### BEGIN SOLUTION" in each or _has_gap(node))
-    }
+    unfinished = _unfinished_names(lesson)
     return [call for call in lesson.calls(code) if call.question.check and call.submitted() not in {"", *unfinished}]
 
 
-def _has_gap(definition: ast.AST) -> bool:
-    """Whether one of its functions is only `...` and a docstring. Elsewhere the dots may be left beside a solution."""
-    bodies = (node.body for node in ast.walk(definition) if isinstance(node, ast.FunctionDef))
-    return any(
-        all(isinstance(each, ast.Expr) and isinstance(each.value, ast.Constant) for each in body) for body in bodies
-    )
+def _unfinished_names(lesson: Lesson) -> set[str]:
+    """The functions and classes that have a gap wherever the lesson defines them. nbgrader cuts marked solutions."""
+    with_gap, without = set[str](), set[str]()
+    for code in lesson.code:
+        for node in parse(code).body:
+            if isinstance(node, ast.FunctionDef | ast.ClassDef):
+                has_gap = "### BEGIN SOLUTION" in code or any(map(_is_stub, ast.walk(node)))
+                (with_gap if has_gap else without).add(node.name)
+    return with_gap - without
+
+
+def _is_stub(node: ast.AST) -> bool:
+    """Whether it is a function whose only code is `...`. Elsewhere the dots may be left beside a solution."""
+    if not isinstance(node, ast.FunctionDef):
+        return False
+    statements = node.body[1:] if ast.get_docstring(node) else node.body
+    return [*map(ast.unparse, statements)] == ["..."]
 
 
 def _is_installed(lesson: Lesson) -> bool:

@@ -192,9 +192,13 @@ def test_an_assignment_has_no_saved_state_of_the_teachers_widgets(course, tmp_pa
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("body, is_solved", [("return x + x\n    ...", True), ("return x + 2", False)])
-def test_starter_code_may_have_a_bug_but_must_not_be_a_solution(course, tmp_path, body, is_solved):
-    source = course(f"def double(x):\n    {body}", "fl.ask('twice', double, texts='texts')")
+@pytest.mark.parametrize("cells, is_solved", [
+    (["def double(x):\n    return x + x\n    ..."], True),
+    (["def double(x):\n    ...", "def double(x):\n    return x + x"], True),
+    (["def double(x):\n    def hook():\n        'Nothing to do.'\n    return x + x"], True),
+    (["def double(x):\n    return x + 2"], False)], ids=["dots left", "defined again", "empty hook", "bug"])
+def test_starter_code_may_have_a_bug_but_must_not_be_a_solution(course, tmp_path, cells, is_solved):
+    source = course(*cells, "fl.ask('twice', double, texts='texts')")
     with pytest.raises(fl.BadInput, match="double") if is_solved else contextlib.nullcontext():
         teacher_folder(tmp_path / "teacher", source)
     assert (tmp_path / "teacher").exists() != is_solved
