@@ -193,10 +193,9 @@ def test_an_assignment_has_no_saved_state_of_the_teachers_widgets(course, tmp_pa
 
 @pytest.mark.slow
 @pytest.mark.parametrize("cells, is_solved", [
-    (["def double(x):\n    return x + x\n    ..."], True),
-    (["def double(x):\n    ...", "def double(x):\n    return x + x"], True),
-    (["def double(x):\n    def hook():\n        'Nothing to do.'\n    return x + x"], True),
-    (["def double(x):\n    return x + 2"], False)], ids=["dots left", "defined again", "empty hook", "bug"])
+    (["def double(x):\n    ...", "def double(x):\n    def hook():\n        ...\n    return x + x"], True),
+    (["def double(x):\n    ### BEGIN SOLUTION\n    return x + x\n    ### END SOLUTION"], False),
+    (["def double(x):\n    return x + 2"], False)], ids=["solved", "marked for nbgrader", "bug"])
 def test_starter_code_may_have_a_bug_but_must_not_be_a_solution(course, tmp_path, cells, is_solved):
     source = course(*cells, "fl.ask('twice', double, texts='texts')")
     with pytest.raises(fl.BadInput, match="double") if is_solved else contextlib.nullcontext():
