@@ -5,7 +5,7 @@ from typing import Any
 
 from .errors import BadInput
 
-__version__ = "0.10.0"
+__version__ = "0.11.0"
 REVISION = 12  # raise it when a release changes results beyond rounding; see `runs/store/continuation.py`
 
 
