@@ -56,7 +56,7 @@ class Problem(str):
 
 
 class PrivacyProblem(Problem):
-    """A reason why a privacy guarantee would not hold. A stored run still opens, with a warning."""
+    """A reason why a privacy guarantee would not hold. A stored run still resumes, with a warning."""
 
 
 class UnusedSetting(Problem):

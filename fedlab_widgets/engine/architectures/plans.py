@@ -4,7 +4,7 @@ import glob
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, fields, replace
 from functools import cached_property, partialmethod
-from typing import Any
+from typing import Any, Self
 
 import torch
 from torch import Tensor
@@ -62,6 +62,10 @@ class Architecture(Plan):
 
 class MixedPlan(Plan):
     """The plan of the whole run. Its flat model holds the global models of all architectures."""
+
+    @classmethod
+    def of(cls, plan: Plan) -> Self:
+        return cls(**{field.name: getattr(plan, field.name) for field in fields(plan)})
 
     @cached_property
     def architectures(self) -> tuple[Architecture, ...]:
@@ -133,7 +137,7 @@ def begin_each(plan: Any) -> RunState:
 
 def mixed(plan: Plan, stored: bool) -> Plan:
     """The plan as a `MixedPlan`, with every architecture checked as a run of its own. Raises BadInput."""
-    whole = checked(MixedPlan(**{field.name: getattr(plan, field.name) for field in fields(plan)}), stored)
+    whole = checked(MixedPlan.of(plan), stored)
     layouts, notes = [one.world.layout for one in whole.architectures], [*whole.notes]
     refuse(Problem(f"distribute.layers = {pattern!r} matches no layer of any model",
                    f"the first has the trainable tensors {', '.join(layouts[0].names)}", "distribute net")

@@ -6,6 +6,7 @@ import math
 import warnings
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -16,6 +17,7 @@ from ...core.data.scores import Scores
 from ...core.errors import BadInput
 from ...core.evaluation.blocks import Batch
 from ...core.round_state import Round
+from ...core.spec.problem import collected, refuse
 from ...core.threads import one_thread
 from ...core.types import RunState
 from ...core.user_code.cpu_only import cpu_only
@@ -23,7 +25,8 @@ from ...disparity.criteria import criterion_key
 from ...disparity.gap_metrics import GapMetric, selection_rates
 from ...engine.metrics.evaluation import predict_alike
 from ...engine.metrics.held_out import held_out_batches
-from ...engine.plan import Plan, prepare
+from ...engine.plan import Plan, plan_for_reading
+from ...engine.privacy.release_checks import release_problems
 from ...experiments.experiment import Experiment
 from ...parts.fairness.base import Fairness
 from ...parts.fairness.fair_thresholds import FairThresholds
@@ -31,6 +34,7 @@ from ...parts.fairness.group_losses import good_label
 from ...parts.fairness.post_processing import final_reply
 from ...parts.fairness.releases import releases_of
 from ...parts.fairness.threshold_objective import Objective
+from ...parts.privacy_conflicts import privacy_conflicts
 from ..store.stored_run import StoredRun
 from ..store.trained_model import restored
 
@@ -97,7 +101,11 @@ def _table(run: StoredRun, gap: str, checkpoint: str) -> pd.DataFrame:
 def _offsets(plan: Plan, state: RunState, scope: str, gap: str) -> tuple[Tensor, str]:
     """The thresholds [K, groups, ...] that a run would choose for this model, and its warning."""
     e = plan.experiment.changed(fairness=with_scope(plan.experiment, scope, gap), **WITHOUT_SELECTION)
-    mitigated = prepare(e, replace(plan.world, fairness=e.fairness, releases=releases_of(e)))
+    mitigated = plan_for_reading(e, replace(plan.world, fairness=e.fairness, releases=releases_of(e)))
+    # Only the thresholds are new, so only they are checked.
+    refuse(collected([("fairness", partial(e.fairness[-1].problems_with_data, mitigated))]))
+    refuse(release_problems(mitigated))
+    refuse(problem for problem in privacy_conflicts(e) if "fairness" in problem.paths)
     transfers = Round(mitigated, state, plan.cohort_of(state, plan.panel)).transfers
     reply = final_reply(e.fairness[-1], mitigated, state, transfers)
     offsets = reply.told.reshape(len(reply.told), len(plan.world.data.groups), -1)

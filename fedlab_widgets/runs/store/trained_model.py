@@ -24,7 +24,7 @@ from ...core.user_code.user_objects import implements, user_defines
 from ...core.version import REVISION, revision_of
 from ...engine.build_world import cpu_world, initialising
 from ...engine.metrics.evaluation import have_trained
-from ...engine.plan import Plan, begin, prepare
+from ...engine.plan import Plan, begin, plan_for_reading
 from ...experiments.experiment import Experiment
 from ...parts.net.torch_module import TorchModule
 from ...parts.partition.changing import in_round
@@ -40,7 +40,7 @@ def restored(folder: RunFolder, e: Experiment, checkpoint: str = SNAPSHOT) -> tu
     e, events = with_recorded_revisions(folder.path, e), []
     with suppress(BadInput):   # the revision decides which state there is, but a damaged event log need not matter
         events = folder.events()
-    plan = prepare(e, cpu_world(e, events), stored=True)
+    plan = plan_for_reading(e, cpu_world(e, events))
     blank = begin(plan)
     if events and (revision := revision_of(last_settings(events))) < REVISION:
         from ...stored.earlier_runs import earlier_blank
