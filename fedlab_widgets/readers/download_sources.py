@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, wait
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -22,10 +23,30 @@ Progress = Callable[[str, int, int | None], None]
 DOWNLOADING, PREPARING = "Downloading", "Preparing"   # counted in bytes and in samples
 POLL = 0.1       # seconds between progress reports
 STALLED = 300    # seconds without a new byte after which a download is given up
+PATIENCE = 10    # seconds for one reply of a busy Hub
+BUSY = (408, 429, 500, 502, 503, 504)   # the HTTP statuses that huggingface_hub retries
 
 
 class Unreachable(OSError):
     """The server did not deliver the files."""
+
+
+def retried[T](request: Callable[[], T]) -> T:
+    """The result of a call of huggingface_hub. If the Hub is busy, it is repeated once the client's backoff succeeds.
+
+    The client does not retry the first request of most calls. Without a connection, this still fails at once.
+    """
+    from huggingface_hub.utils import http_backoff
+
+    try:
+        return request()
+    except Exception as error:
+        response = getattr(error, "response", None) or getattr(error.__cause__, "response", None)
+        if response is None or response.status_code not in BUSY:
+            raise
+    refused = response.request
+    http_backoff(refused.method, str(refused.url), headers=refused.headers, follow_redirects=False, timeout=PATIENCE)
+    return request()
 
 
 def from_hub(repository: str, files: Sequence[str], progress: Progress, force: bool) -> list[Path]:
@@ -35,8 +56,9 @@ def from_hub(repository: str, files: Sequence[str], progress: Progress, force: b
     cached = {name: path for name in files if not force
               and isinstance(path := hub.try_to_load_from_cache(repository, name, repo_type="dataset"), str)}
     missing = [name for name in files if name not in cached]
-    about = _in_background(lambda: [hub.get_hf_file_metadata(hub.hf_hub_url(repository, name, repo_type="dataset"))
-                                    for name in missing], lambda: 0, None, progress) if missing else []
+    urls = [hub.hf_hub_url(repository, name, repo_type="dataset") for name in missing]
+    about = _in_background(lambda: [retried(partial(hub.get_hf_file_metadata, url)) for url in urls],
+                           lambda: 0, None, progress) if missing else []
     done, total = 0, sum(file.size or 0 for file in about)
     for name, file in zip(missing, about, strict=True):
         cached[name] = _hub_file(repository, name, file, force, done, total, progress)
@@ -61,10 +83,10 @@ def _hub_file(repository: str, name: str, about: Any, force: bool, before: int, 
             super().update(n)
             received = max(received, min(int(self.n), about.size or int(self.n)))   # Xet transfers use two bars
 
+    download = partial(hub.hf_hub_download, repository, name, repo_type="dataset", force_download=force,
+                       tqdm_class=Counter)
     try:
-        path = _in_background(lambda: hub.hf_hub_download(repository, name, repo_type="dataset", force_download=force,
-                                                          tqdm_class=Counter),
-                              lambda: before + received, total or None, progress)
+        path = _in_background(lambda: retried(download), lambda: before + received, total or None, progress)
     finally:
         abandoned.set()
     if len(about.etag or "") == 64:   # the SHA-256 of a large file

@@ -26,7 +26,7 @@ def test_choose_download_and_train(shared_notebook, hub, parquet, tmp_path):  # 
     assert hub.requests == []
     assert shown.kernel("from huggingface_hub import constants; print(constants.ENDPOINT)").strip() == hub.url
 
-    hub.fault = "unavailable"
+    hub.fault = "hangs up"
     shown.button("Download").click()
     shown.page.get_by_text("could not be downloaded").wait_for()
     hub.fault = None

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from ...core.errors import BadInput
 from ...core.user_code.file_digest import digest_of
+from ..download_sources import retried
 from ..text import model_folder
 from ..text.model_folder import IMAGE_PROCESSOR, OPTIONAL, POOLING, TOKENIZER, WEIGHTS, files_in
 from . import IMAGE_BACKBONE, TEXT_BACKBONE
@@ -86,5 +87,5 @@ def _size_on_hub(name: str) -> int:
 
     with model_folder.hub_errors(FIELD, name):
         repository, revision = model_folder.repository_of(name)
-        entries = [*HfApi().list_repo_tree(repository, revision=revision)]
+        entries = retried(lambda: [*HfApi().list_repo_tree(repository, revision=revision)])
     return sum(getattr(entry, "size", 0) for entry in entries if any(map(Path(entry.path).match, WEIGHTS)))

@@ -8,11 +8,13 @@ import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from fnmatch import fnmatch
+from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Literal
 
 from ...core.errors import BadInput
+from ..download_sources import retried
 
 Needs = Literal["config", "tokenizer", "image processor", "weights"]
 IMAGE_PROCESSOR = ("preprocessor_config.json", "processor_config.json")
@@ -157,8 +159,9 @@ def _downloaded(field: str, name: str, needs: Needs, cached: Path | None) -> Pat
     with hub_errors(field, name):
         while more:   # the configuration can name an index, which names the shards
             asked += more
-            folder = Path(str(snapshot_download(repository, revision=cached.name if cached else revision,
-                                                allow_patterns=asked, ignore_patterns=ignored)))
+            download = partial(snapshot_download, repository, revision=cached.name if cached else revision,
+                               allow_patterns=asked, ignore_patterns=ignored)
+            folder = Path(str(retried(download)))
             cached, more = folder, declared(folder, needs, asked)
     return folder
 

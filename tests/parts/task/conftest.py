@@ -25,6 +25,8 @@ class Handler(BaseHTTPRequestHandler):
         content = self.server.files.get(self.path, self.server.files.get(self.path.partition("?")[0]))
         if self.server.fault == "hangs up":
             return
+        if status := self.server.busy.pop(len(self.server.requests), None):
+            return self.send_error(status)
         if content is None or self.server.fault == "unavailable":
             return self.send_error(404 if content is None else 503)
         self.send_response(200)
@@ -48,10 +50,12 @@ def hub(tmp_path, monkeypatch):
     """The server, with empty caches. `files` maps paths to contents, and `fault` makes it misbehave."""
     import huggingface_hub
     from huggingface_hub import constants
+    from huggingface_hub.utils import _http
     from sklearn.datasets import _openml
 
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     server.files, server.requests, server.fault, server.commit = {}, [], None, None
+    server.busy = {}   # the error status of the nth request, counted from 1
     server.url = f"http://127.0.0.1:{server.server_port}"
     threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
     monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path / "cache"))
@@ -67,6 +71,7 @@ def hub(tmp_path, monkeypatch):
         if isinstance(value, str) and value.startswith("https://"):
             monkeypatch.setattr(_openml, name, f"{server.url}/{value.split('/', 3)[3]}")
     monkeypatch.setattr(_openml, "time", SimpleNamespace(sleep=lambda _: None))
+    monkeypatch.setattr(_http, "time", SimpleNamespace(**vars(time) | {"sleep": lambda _: None}))
     resolve = socket.getaddrinfo
 
     def only_this_server(host, port, *more, **named):

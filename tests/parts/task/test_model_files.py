@@ -129,6 +129,15 @@ def test_the_weights_that_a_model_names_are_downloaded_and_no_others(hub, folder
     assert hub.requests == []
 
 
+@pytest.mark.parametrize("number", [1, 2, 3])
+@pytest.mark.parametrize("status", [429, 503])
+def test_a_model_is_downloaded_from_a_busy_hub(hub, folder, original, status, number):
+    publish(hub, folder)
+    hub.busy = {number: status}
+    torch.testing.assert_close(built(NAME).state_dict(), built(original).state_dict(), rtol=0, atol=0)
+    assert not hub.busy
+
+
 @pytest.mark.parametrize("file", TOKENIZERS)
 def test_a_tokenizer_gets_the_files_that_its_class_reads(hub, folder, file):
     from transformers import AutoTokenizer

@@ -188,6 +188,17 @@ def test_a_failed_download_is_explained_and_can_be_repeated(hub, publish, refuse
     assert len(cls().download(False).load().y)
 
 
+@pytest.mark.parametrize("status", [429, 503])
+def test_a_download_survives_a_busy_hub_at_any_request(hub, publish, status):
+    publish(fl.CIFAR10)
+    expected = fl.CIFAR10().download(False).load().y
+    for number in range(1, len(hub.requests) + 1):
+        hub.requests.clear()
+        hub.busy = {number: status}
+        assert fl.CIFAR10().download(False, force=True).load().y.equal(expected)
+        assert not hub.busy
+
+
 def test_cancelling_leaves_no_partial_dataset(publish, tmp_path):
     publish(fl.CIFAR10)
     for last in ("Downloading", "Preparing"):
