@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from ..core.accounting.accountant import PoissonSampling
-from ..core.spec.part import Part, parts_in
+from ..core.accounting.accountant import PoissonSampling, is_too_little
+from ..core.spec.noise_multiplier import TOO_LITTLE
+from ..core.spec.part import Part, parts_in, paths_in
 from ..core.spec.problem import Problem
 from ..parts.encode.secure_sum import SecureAggregation
 from ..parts.partition.reuse import Reuse
@@ -27,6 +28,9 @@ def privacy_problems(plan: Plan) -> Iterator[Problem]:
     """Why the reported epsilon would not hold."""
     e, ledger = plan.experiment, plan.ledger
     yield from budget_problems(e)
+    for path, part in paths_in(e):   # only a saved spec gets this far
+        if is_too_little(multiplier := dict(part).get("noise_multiplier")):
+            yield Problem(f"{path}.noise_multiplier = {multiplier} {TOO_LITTLE}", paths=f"{path}.noise_multiplier")
     if ledger is None or ledger.noise_multiplier:
         yield from spec_problems(e)
     if ledger is not None and ledger.noise_multiplier:

@@ -13,6 +13,7 @@ from ...core.accounting.zcdp_ledger import ZCDPLedger, least_noise
 from ...core.errors import BadInput
 from ...core.random import noise, seeds
 from ...core.spec.guarantee import Guarantee
+from ...core.spec.noise_multiplier import NoiseMultiplier
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Kind, PartState
@@ -51,9 +52,8 @@ class RowNoise(Privatise):
     covers = "what the synthetic data reveal about any one sample of a silo"
 
     epsilon: float | None = Field(1.0, gt=0, le=100, description="privacy budget of the synthetic data, per sample")
-    noise_multiplier: float | None = Field(None, ge=0, le=1e4,
-                                           description="or: the noise's standard deviation, divided by the sensitivity "
-                                                       "to one sample")
+    noise_multiplier: NoiseMultiplier = Field(
+        None, description="or: the noise's standard deviation, divided by the sensitivity to one sample")
     delta: float = Field(1e-9, gt=0, lt=1, description="delta of the guarantee; keep it well below 1 / samples")
     select: int | None = Field(None, ge=1, le=5000,
                                description="adaptive mode: marginals selected and measured per round; empty means all "

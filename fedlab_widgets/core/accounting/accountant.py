@@ -35,6 +35,11 @@ def _require_whole(field, value, low, remedy, high=math.inf):
              f"an integer from {low} to {high}".replace(" to inf", " up"), remedy)
 
 
+def is_too_little(z: object) -> bool:
+    """Whether a noise multiplier adds noise, but less than a ledger can account for."""
+    return isinstance(z, float) and 0 < z < LEAST_NOISE
+
+
 def check_noise_and_delta(z: float, delta: float, usual: int = 1) -> None:
     """Raise ValueError unless a ledger can account for them. The message suggests the `usual` noise multiplier."""
     _require(isinstance(z, Real) and (z == 0 or LEAST_NOISE <= z < math.inf), "noise_multiplier", z,

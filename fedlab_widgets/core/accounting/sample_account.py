@@ -10,6 +10,7 @@ from functools import lru_cache, partial
 from itertools import groupby
 from typing import NamedTuple
 
+from .accountant import is_too_little
 from .budget import TOLERANCE, TRAINING, Demand, StatisticsNoise, epsilon_of_cost, noise_for_target, single_release
 from .round_losses import RoundLoss, epsilon_after
 from .worst_client import worst_epsilon
@@ -50,7 +51,8 @@ class SampleAccount:
             return self._largest(most, finished)
         # One multiplier for all, with the accountant that stored runs have always reported.
         work = [(self.workloads[size].rate, self.workloads[size].steps * rounds) for size, rounds in most.items()]
-        return worst_epsilon(work, max(self.multipliers.values()), self.delta)
+        multiplier = max(self.multipliers.values())
+        return worst_epsilon(work, 0.0 if is_too_little(multiplier) else multiplier, self.delta)
 
     def _largest(self, rounds: Mapping[int, int], finished: bool) -> float:
         """Halve the group of sizes with the highest bound, until that bound is a client's own epsilon."""
@@ -111,7 +113,7 @@ def with_noise(workloads: tuple[Workload, ...], rounds: int, multiplier: float, 
                demands: tuple[Demand, ...]) -> SampleAccount:
     """The account for a given noise multiplier. Statistics are noised as if the epsilon of training were the target."""
     once = 0.0
-    if demands and multiplier:
+    if demands and multiplier and not is_too_little(multiplier):
         in_all = [(work.rate, work.steps * rounds) for work in workloads]
         once = single_release(worst_epsilon(in_all, multiplier, delta), delta)
     return SampleAccount({work.size: work for work in workloads}, {work.size: multiplier for work in workloads},

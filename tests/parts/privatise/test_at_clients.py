@@ -87,8 +87,6 @@ def test_a_target_is_met_closely_and_unreachable_ones_are_refused():
         assert given == LocalLedger(mechanism, z, 1e-5)
     with pytest.raises(fl.BadInput, match="epsilon is 700"):
         fl.LocalDP(epsilon=700).ledger(None, 10, 1)
-    with pytest.raises(fl.BadInput, match="noise_multiplier is 0.001"):
-        fl.LocalDP(noise_multiplier=0.001).ledger(None, 10, 1)
 
 
 def test_local_noise_goes_with_any_aggregator_and_only_into_rows(line):

@@ -91,8 +91,6 @@ def test_what_has_no_known_participation_is_refused():
         CorrelatedNoise().ledger(PoissonSampling(0.5), 100, 3)
     with pytest.raises(fl.BadInput, match="cannot calibrate"):
         fl.Experiment(privatise=CorrelatedNoise(), aggregate=fl.Median(), schedule=in_turn)
-    with pytest.raises(fl.BadInput, match="privatise = CorrelatedNoise: noise_multiplier is 0.005"):
-        CorrelatedNoise(noise_multiplier=0.005, delta=0.1).ledger(Everyone(), 10, 1)
     with pytest.raises(fl.BadInput, match="constructed for 3, and more rounds would exceed"):
         CorrelatedNoise().noise(torch.zeros(2), CorrelatedNoise().ledger(Everyone(), 10, 3), 1.0, KEY, remembered(3))
 

@@ -92,7 +92,5 @@ def test_what_cannot_be_accounted_is_refused():
                   {"aggregate": fl.Mean(weights="uniform")}, {"aggregate": fl.Mean(denominator="expected")}):
         with pytest.raises(fl.BadInput, match="privatise = CentralDP cannot calibrate"):
             fl.Experiment(privatise=fl.CentralDP(), **wrong)
-    with pytest.raises(fl.BadInput, match="privatise = CentralDP: noise_multiplier is 0.005"):
-        fl.CentralDP(noise_multiplier=0.005, delta=0.1).ledger(Everyone(), 10, 1)
     with pytest.raises(fl.BadInput, match="at least two clients"):
         fl.CentralDP(delta=None).ledger(Everyone(), 1, 1)
