@@ -31,7 +31,7 @@ def write_whole(path: Path, content: Iterable[bytes | memoryview], mode: int = 0
     try:
         write_new(draft, content, mode)
         put_in_place(draft, path)
-    except OSError:
+    except BaseException:
         with suppress(OSError):
             draft.unlink()   # on a full disk, half a checkpoint takes the space that events need
         raise

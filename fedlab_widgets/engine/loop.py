@@ -112,9 +112,8 @@ class _Loop:
             is_best = self.monitor.best_round == state.round
             last = Completed(state, ended, metrics, is_best, self.driver.uploads)
 
-        # A checkpoint waits for the slow metrics, except under secret noise, where no round can be recomputed.
-        waits = self.background.pending and not self.driver.plan.world.asks_for_secrecy
-        yield last, None if waits else state
+        # A checkpoint waits for the slow metrics. Under secret noise the next round does too, as it needs a checkpoint.
+        yield last, None if self.background.pending else state
         if self.driver.plan.world.has_secret_noise:
             yield from self.background.finish(state)
 

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 import psutil
 
 from ..core.errors import DiskProblem
-from ..core.events import Checkpointed, Event, Failed, RoundEnded, Stopped
+from ..core.events import Event, Failed, RoundEnded, Stopped
 from ..core.layout import Layout
 from ..core.machine import processors
 from ..core.spec.part import parts_in
@@ -173,6 +173,7 @@ class Runs:
             finally:
                 for _, folder, lock in active.values():
                     with lock, suppress(DiskProblem):
+                        folder.repair()
                         known = folder.events()
                         if reason == "stopped" or known and not isinstance(known[-1], (Stopped, Failed)):
                             done = max((event.round for event in known if isinstance(event, RoundEnded)), default=0)
@@ -206,8 +207,9 @@ class _Scratch(RunFolder):
             else:
                 (self.path / name).write_bytes(content)
 
-    def keep(self, state: RunState, layout: Layout, name: str = SNAPSHOT, optional: bool = False) -> bool:
-        if (written := super().keep(state, layout, name, optional)) and name == SNAPSHOT:
+    def keep(self, state: RunState, layout: Layout, name: str = SNAPSHOT, optional: bool = False,
+             events: Sequence[Event] = ()) -> bool:
+        if (written := super().keep(state, layout, name, optional, events)) and name == SNAPSHOT:
             self.release(FILES)
         return written
 
@@ -254,7 +256,8 @@ def _slices(folder: _Scratch, job: Job, executor: Executor | None, device: str,
         with closing(record(folder, plan, state, executor, never, known, checkpoints=True)) as recorded:
             for event in recorded:
                 events.append(event)
-                due = isinstance(event, Checkpointed) or time.monotonic() - began > SLICE
+                # Each checkpoint goes alone, so that the log is never ahead of a round with secret noise.
+                due = SNAPSHOT in folder.files or time.monotonic() - began > SLICE
                 if due and not isinstance(event, (Stopped, Failed)):
                     yield events, *folder.handed_over(), False
                     events, began = [], time.monotonic()

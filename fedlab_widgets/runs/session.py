@@ -103,11 +103,12 @@ def record(
         Exception: Whatever the user's own code raises, after it has been recorded.
     """
     with UserFrames(), folder.writing(known):
-        folder.drop_torn_line()
+        folder.repair()
         run_settings = settings(plan, executor)
         replay = Replay(known, run_settings, plan, executor)
         plan = replace(plan, notes=(*plan.notes, *replay.notes(state.round)))
         writer = RunWriter(folder, plan, replay, state.round)
+        writer.complete_best(state, known)
         keep_initial_weights(folder, plan.experiment)
 
         steps = rounds(plan, state, executor, stop, run_settings, known, observe)

@@ -149,6 +149,7 @@ def _trained(grid: Grid, runs: list[tuple[Names, int]], progress: bool | None, r
             add(*run, its)
     left = TimeLeft({run: grid.cells[run[0]].rounds for run in runs if run not in rows})
     held: dict[Path, ExitStack] = {}   # the operating system frees the locks of a killed process
+    errors: list[Exception] = []       # raised at the end, so that one run cannot block the others
     name = "tuning" if tuning else grid.experiment.name
     with runs_bar(name, len(runs), left, progress) as draw, ExitStack() as locks:
         def take(run: Path, wait: bool = False) -> bool:
@@ -174,11 +175,16 @@ def _trained(grid: Grid, runs: list[tuple[Names, int]], progress: bool | None, r
             try:
                 for event in grid.events(job.name[0], job.seed, workers=workers):
                     note(job, event)
-            except Exception:
-                # The user's code may raise when a candidate diverges, and a run that always fails must not block the
-                # others. Both end in a warning. An error that reports divergence is the run's result.
+            except OSError:   # the disk would fail the others too
+                raise
+            except Exception as error:
+                # The user's code may raise when a candidate diverges, and a run that has failed before is known to.
+                # Both end in a warning. An error that reports divergence is the run's result.
                 if _failures(job.path) == before or not (tuning or before or grid.ended(*job.name)):
-                    raise
+                    errors.append(error)
+                    left.note(job.name, None)
+                    held.pop(job.path).close()
+                    return
             note(job, None)
 
         while left.rounds:
@@ -186,6 +192,9 @@ def _trained(grid: Grid, runs: list[tuple[Names, int]], progress: bool | None, r
             if left.rounds:
                 draw("waiting for another process")
                 take(grid.folder(*next(iter(left.rounds))), wait=True)
+    if errors:
+        errors[0].add_note(f"{len(errors)} of the sweep's {len(runs)} runs failed; the others are saved in {grid.path}")
+        raise errors[0]
     return [*rows.values()]
 
 

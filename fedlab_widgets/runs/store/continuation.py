@@ -45,7 +45,10 @@ def refuse_outdated(e: Experiment, known: Sequence[Event]) -> None:
 
 
 def refuse_repeated_round(folder: Path, e: Experiment, known: Sequence[Event], checkpoint: int) -> None:
-    """Raise BadInput if training on from the round `checkpoint` would release a recorded round a second time."""
+    """Raise BadInput if training on from the round `checkpoint` would release a recorded round a second time.
+
+    Versions before 0.11 recorded a round before they saved it, and a checkpoint may have been deleted.
+    """
     last = max((event.round for event in known if isinstance(event, (RoundEnded, Shown))), default=0)
     if last > checkpoint and _draws_secret_noise(e):
         raise BadInput(

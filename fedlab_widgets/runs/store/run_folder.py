@@ -3,6 +3,9 @@
 Every event is one line, written and handed to the operating system before the next round starts; a snapshot replaces
 the one before it in a single rename. So a process may die at any moment: at worst the last line is torn.
 
+A round with secret noise cannot be computed again. Its events are therefore part of its snapshot, whose rename commits
+both, and are appended to the log afterwards. Until then, readers take them from the snapshot.
+
 A folder may come from someone else, so no write follows a link in it.
 """
 
@@ -261,32 +264,41 @@ class RunFolder:
                            f"those after it and {SNAPSHOT}: fedlab resume computes them again") from None
         return with_notes(events)
 
-    def drop_torn_line(self) -> None:
-        """Cut what a killed process left of a line, so that the next event starts on a new one."""
-        with self.writing():
-            raw = self._log()
+    def repair(self) -> None:
+        """Finish what an interrupted writer left: cut a torn line, and append the committed events that are missing."""
+        with self.writing(), writing_to(self.path):
+            (self.path / f"{SNAPSHOT}.part").unlink(missing_ok=True)   # a round that was never committed
+            raw = self._log_file()
             whole = event_log.complete_lines(raw)
             if not raw.startswith(whole):
                 self.write(EVENTS, [whole])
             elif raw != whole:
-                with writing_to(self.path), self._appending() as file:
+                with self._appending() as file:
                     file.truncate(len(whole))   # needs no free space
+            if missing := self._committed_after(whole):
+                with self._appending() as file:
+                    file.write(missing)
 
     def _appending(self) -> BinaryIO:
         """The event log, opened for appending. A symbolic or hard link is first replaced by a copy."""
         path = self.path / EVENTS
         if os.path.lexists(path) and (not stat.S_ISREG((found := path.lstat()).st_mode) or found.st_nlink > 1):
-            write_whole(path, [self._log()])
+            write_whole(path, [self._log_file()])
         return patiently(lambda: path.open("ab"), HELD)
 
-    def keep(self, state: RunState, layout: Layout, name: str = SNAPSHOT, optional: bool = False) -> bool:
+    def keep(self, state: RunState, layout: Layout, name: str = SNAPSHOT, optional: bool = False,
+             events: Sequence[Event] = ()) -> bool:
         """Replace the snapshot by this state: on disk before the old one goes. Raises DiskProblem.
+
+        `events` are committed with it, and must be recorded next.
 
         Returns whether it was written: an `optional` one is skipped if another program holds the file open.
         """
         tensors = {k: t.cpu() if isinstance(t, torch.Tensor) else t for k, t in flatten(state, lazy=True).items()}
         about = {"schema": str(SCHEMA), "round": str(state.round), "time": repr(state.time), "trips": str(state.trips),
                  "events": str(self._lines()), "digest": _digest(tensors), **snapshot_index.notes(tensors, layout)}
+        if events:
+            about["next events"] = b"".join(map(event_log.line_of, events)).decode()
         with writing_to(self.path):
             try:
                 with self._appending() as file:
@@ -359,9 +371,24 @@ class RunFolder:
                            f"{SPEC} again") from None
 
     def _lines(self) -> int:
-        return event_log.complete_lines(self._log()).count(b"\n")
+        return self._log().count(b"\n")
 
     def _log(self) -> bytes:
+        """The log with all committed events."""
+        whole = event_log.complete_lines(self._log_file())
+        return whole + self._committed_after(whole)
+
+    def _committed_after(self, log: bytes) -> bytes:
+        """The lines that the snapshot holds, and that should follow these."""
+        try:
+            about = self._with_tensors(SNAPSHOT, lambda _, about: about)
+            written = log.count(b"\n") - int(about["events"])
+            lines = about["next events"].encode().splitlines(keepends=True)
+        except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+            return b""   # it has none; if it is damaged, whoever needs it says so
+        return b"".join(lines[written:]) if written >= 0 else b""
+
+    def _log_file(self) -> bytes:
         return self._read(EVENTS) if (self.path / EVENTS).is_file() else b""
 
     def _read(self, name: str) -> bytes:

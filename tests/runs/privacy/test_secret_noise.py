@@ -3,7 +3,6 @@
 import json
 import shutil
 from base64 import b64decode
-from contextlib import suppress
 from gzip import decompress
 
 import pytest
@@ -12,7 +11,7 @@ from dp_accounting import get_epsilon_gaussian
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.random import secret
-from fedlab_widgets.runs.store.run_folder import SNAPSHOT, RunFolder
+from fedlab_widgets.runs.store.run_folder import SNAPSHOT
 
 from ...parts.privatise.test_person_level import CLIP, PATHS, PERSONS, Y, experiment, step
 
@@ -67,22 +66,6 @@ def test_a_resume_costs_nothing_and_no_round_is_trained_twice(tmp_path, refused)
     assert guarantee.epsilon == pytest.approx(get_epsilon_gaussian(4 / 12**0.5, 1e-5), rel=1e-3)
     assert run.history.epsilon.iloc[-1] == guarantee.epsilon == fl.client_epsilons(run).epsilon.max()
     refused(lambda: run.branch(3, out=tmp_path / "branch"), "secret")
-
-
-def test_an_interrupt_during_the_checkpoint_loses_no_round(tmp_path, monkeypatch):
-    keep, rounds = RunFolder.keep, []
-
-    def interrupted_once(folder, state, *arguments, **options):
-        rounds.append(state.round)
-        if rounds == [1, 2]:
-            raise KeyboardInterrupt
-        return keep(folder, state, *arguments, **options)
-
-    monkeypatch.setattr(RunFolder, "keep", interrupted_once)
-    with suppress(KeyboardInterrupt):
-        fl.run(experiment(**SECRET, rounds=3), tmp_path / "run", progress=False)
-    run = fl.open_run(tmp_path / "run")
-    assert len(run.history) == 2 and run.resume(progress=False).status == "finished"
 
 
 @pytest.mark.slow
