@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from rich.console import Console
 
 LONG = 2.0   # seconds after which the bar shows the steps of a round
+LOG_SECONDS = 60.0   # between two lines of progress in a file
 NOTEBOOK_COLUMNS = 90   # rich assumes 115, which needs a scroll bar beside JupyterLab's file browser
 
 
@@ -34,9 +35,10 @@ def bar_console() -> Console:
 
 @contextmanager
 def bar(experiment: Experiment, done: int, wanted: bool | None) -> Iterator[Callable[[Event], None]]:
-    """A function that takes events and moves the bar; it does nothing where no bar is wanted."""
+    """A function that takes events and moves the bar; output that goes to a file gets lines of progress."""
+    log = (lambda event: None) if wanted is False or is_shown(None) else _LogLines(experiment, done)
     if not is_shown(wanted):
-        yield lambda event: None
+        yield log
         return
     from rich import progress as rich
     from rich.table import Column
@@ -61,6 +63,7 @@ def bar(experiment: Experiment, done: int, wanted: bool | None) -> Iterator[Call
 
         def draw(event: Event) -> None:
             nonlocal metric, by_client, since
+            log(event)
             if isinstance(event, Started):
                 metric = PrimaryMetric.of([event])
             elif isinstance(event, RoundEnded):
@@ -75,6 +78,32 @@ def bar(experiment: Experiment, done: int, wanted: bool | None) -> Iterator[Call
 
         yield draw
         progress.refresh()   # a notebook is not shown the end by itself
+
+
+class _LogLines:
+    """Prints the progress every `LOG_SECONDS`."""
+
+    def __init__(self, experiment: Experiment, done: int):
+        self._experiment, self._done = experiment, done
+        self._began = self._printed = time.monotonic()
+        self._metric, self._note = PrimaryMetric(), ""
+
+    def __call__(self, event: Event) -> None:
+        if isinstance(event, Started):
+            self._metric = PrimaryMetric.of([event])
+        elif isinstance(event, Evaluated) and (value := event.metrics.get(self._metric.name)) is not None:
+            self._note = f"; after round {event.round}, {_note(self._metric, value)}"
+        elif isinstance(event, RoundEnded):
+            self._print_if_due(event.round)
+
+    def _print_if_due(self, round: int) -> None:
+        now, rounds = time.monotonic(), self._experiment.rounds
+        if now - self._printed < LOG_SECONDS:
+            return
+        self._printed = now
+        left = span((now - self._began) / max(round - self._done, 1) * (rounds - round))
+        line = f"{self._experiment.name} {round}/{rounds} rounds, about {left} left{self._note}"
+        print(line, file=sys.stderr, flush=True)
 
 
 @contextmanager

@@ -7,6 +7,8 @@ which keeps pandas, Plotly, the widgets and research code out of `import fedlab_
 
 from __future__ import annotations
 
+import sys
+import warnings
 from collections.abc import Sequence
 from functools import cached_property
 from pathlib import Path
@@ -20,9 +22,10 @@ from ..core.events import Event, RoundEnded
 from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import parts_in
 from ..core.spec.synonyms import MemberHints
+from ..core.text import listed
 from ..core.types import Stop, never
 from ..core.user_code.cpu_only import cpu_only
-from ..core.user_code.user_objects import UserObject, refreshed
+from ..core.user_code.user_objects import UserObject, refreshed, runs_user_code
 from ..core.watched import finished
 from ..disparity.predictions import Predictions
 from ..engine.execution.executors import Executor
@@ -38,7 +41,8 @@ from .store.extension import extended, is_finished
 from .store.folder_lock import new_folder
 from .store.folder_name import folder_for
 from .store.private_folder import is_confidential
-from .store.run_folder import EVENTS, SPEC, RunFolder
+from .store.repeated_call import record_values, refuse_other_run, with_objects_of
+from .store.run_folder import EVENTS, SPEC, RunFolder, holds_run
 from .store.shared_files import MANIFEST
 from .store.stored_run import StoredRun
 from .store.supplied_objects import check_slots, supplied
@@ -782,6 +786,7 @@ def open_run(path: str | Path) -> Run:
     - `.gitignore`: on your own data. Only you can then read the folder.
     - `columns.json`: the schema of a training table.
     - `parent.jsonl`: in a branch, its parent's later results.
+    - `values.json`: digests of the variables that your code reads, for a repeated call of `fl.run`.
     - `about.json`: the author, title and answers.
     - `sources.json`: the source of your own parts. It is never executed, so define them again before resuming.
     - `external.json`: fingerprints of language models and text files, which are not copied.
@@ -850,18 +855,19 @@ def run(
     seed: int | None = None,
     **unknown: Never,
 ) -> Run:
-    """Train an experiment and record it in a new folder.
+    """Train an experiment and record it in a folder.
 
-    The model, data, method and number of rounds are settings of the `Experiment`.
+    The model, data, method and number of rounds are settings of the `Experiment`. If `out` holds a run of the same
+    experiment, code and data, the call resumes it, or returns it if it has finished. It may have been extended since.
 
     Args:
         experiment: What to train, from `fl.Experiment` or `fl.recipe`.
-        out: The folder to create; by default `./runs/<time>-<name>`. It is prepared as a hidden `.draft-…` folder and
-            then renamed, so it must not exist, even as an empty folder. A later run removes abandoned drafts.
+        out: The run's folder; by default `./runs/<time>-<name>`. A new one is prepared as a hidden `.draft-…` folder
+            and then renamed, so it must not exist, even as an empty folder. A later run removes abandoned drafts.
         executor: `fl.Stacked()`, `fl.OneByOne()` or `fl.Ray()`. By default it is chosen to suit the model.
         device: "auto", "cpu", "cuda:0", ….
         seeds: The number of runs, with seeds seed, seed + 1, …, each in a subfolder of `out`.
-        progress: Show a progress bar; by default in a terminal or notebook.
+        progress: Show a progress bar; by default in a terminal or notebook. A log file gets a line every minute.
         stop: A function that is polled between chunks of clients and every few steps. Returning True stops the run.
         by: The author, for `fl.collect`. By default the name given to `fl.student`, or else the environment variable
             FEDLAB_BY. It does not affect results.
@@ -876,7 +882,7 @@ def run(
         its `status` is "failed" and a warning gives the reason.
 
     Raises:
-        BadInput: For invalid arguments, or if `out` exists.
+        BadInput: For invalid arguments, or if `out` holds anything but this run.
         DiskProblem: If the folder cannot be written.
 
     Example:
@@ -892,17 +898,21 @@ def run(
     experiment = refreshed(cut(experiment))
     if seed is not None:
         experiment = experiment.changed(seed=seed)
+    experiments = [experiment, *(experiment.changed(seed=experiment.seed + offset) for offset in range(1, seeds))]
+    if out is not None and holds_run(Path(out).expanduser()):
+        placement = {"executor": executor, "device": device, "workers": workers, "chunk": chunk}
+        return _continued(out, experiments, progress, stop=stop, on_round=on_round, **placement)
     plan, placed_executor = ready(experiment, executor, device, workers, chunk)
     refuse_ineffective(plan)
     path = folder_for(experiment, out)
     if seeds == 1:
-        experiments = [experiment]
         folders = [RunFolder.create(path, experiment, by, numbered=out is None)]
         path = folders[0].path
     else:
-        experiments = [experiment.changed(seed=experiment.seed + offset) for offset in range(seeds)]
         folders = _create_seed_folders(path, experiments, by, numbered=out is None)
         path = folders[0].path.parent
+    if out is not None:
+        record_values(folders, experiment)
     try:
         if seeds == 1:
             run_to_end(folders[0], plan, begin(plan), placed_executor, stop, progress, [], on_round)
@@ -913,6 +923,8 @@ def run(
             run_seeds(folders, experiments, executor, device, workers, chunk, stop, progress, on_round)
     except KeyboardInterrupt as interrupt:
         command = f"fedlab resume {path}"
+        if runs_user_code(*parts_in(experiment)):  # which no other process has
+            command = f"the same call and out={str(path)!r}" if out else f"fl.open_run({str(path)!r}).resume()"
         if placed_executor.remote:
             command = f"fl.open_run({str(path)!r}).resume(executor=study.executor())"
         interrupt.add_note(f"completed rounds are saved; continue with {command}")
@@ -920,6 +932,26 @@ def run(
     other_seeds = zip(folders[1:], experiments[1:], strict=True)
     replicates = [Run(folder.path)._holding(settings) for folder, settings in other_seeds]
     return Run(folders[0].path, replicates)._holding(experiment)
+
+
+def _continued(out: str | Path, experiments: list[Experiment], progress: bool | None, **how: Any) -> Run:
+    """The run in `out` after its last round. Raises BadInput unless it is that of these seeds' experiments."""
+    found = open_run(out)
+    runs = [found, *found.replicates]
+    if unchecked := refuse_other_run(runs, experiments):
+        what = listed(unchecked if len(unchecked) <= 3 else [*unchecked[:3], "other values"])
+        warnings.warn(
+            f"{out} is reused, but {what} cannot be checked. If that has changed, choose another folder", stacklevel=3
+        )
+    for each, experiment in zip(runs, experiments, strict=True):
+        each._holding(with_objects_of(each.experiment, experiment))
+    if not all(each.events for each in runs):
+        record_values([each._folder for each in runs if not each.events], experiments[0])
+    unfinished = next((each for each in runs if not is_finished(each.events)), None)
+    if progress is not False:
+        text = f"Resuming {unfinished.path}, which has {len(unfinished.rows)} rounds." if unfinished else ""
+        print(text or f"{out} has finished, so it is not trained again.", file=sys.stderr, flush=True)
+    return found.resume(progress=progress, **how)
 
 
 def _create_seed_folders(path: Path, experiments: list[Experiment], by: str | None, numbered: bool) -> list[RunFolder]:

@@ -22,7 +22,6 @@ from ..runs.notices import topic
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.run import MANIFEST, Run
 from ..runs.store.folder_lock import despite_stale_handles
-from ..runs.store.run_folder import EVENTS, SPEC
 from ..stored.migration import migrated_manifest
 from ..stored.sweep_versions import MIXED, ORIGIN, version_marks
 from .compare import SELECTED_MODELS
@@ -191,10 +190,6 @@ def _record_or_state(path: Path, combination: Combination, seed: int) -> RunReco
     except BadInput:   # `open_run` says how
         return "damaged"
 
-
-def holds_run(folder: Path) -> bool:
-    """Whether `fl.run` wrote this folder, with one seed or several."""
-    return (folder / EVENTS).exists() or any(folder.glob(f"seed-*/{SPEC}"))
 
 
 def flattened(value: Any, path: str = "") -> dict[str, Any]:

@@ -16,13 +16,14 @@ from ..experiments.labels import method_label
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.report.run_metrics import guarantee, headlines
 from ..runs.run import MANIFEST, Run
+from ..runs.store.run_folder import holds_run
 from ..runs.store.stale import specs_below
 from ..stored.migration import FORMER_KEYS, migrated
 from ..stored.sweep_versions import version_warnings
 from .failures import failure_warnings
 from .sweep_calls import with_earlier_calls
 from .sweep_grid import slug
-from .sweep_manifest import Combination, Manifest, flattened, holds_run
+from .sweep_manifest import Combination, Manifest, flattened
 from .sweep_methods import METHOD
 from .sweep_results import Sweep
 from .sweep_table import Names

@@ -54,7 +54,7 @@ def test_any_interleaving_records_each_round_once(seed, six_rounds, whole, tmp_p
         assert find(folder)[0].state == "going on"
         other = draw.choice([fl.open_run(folder), *opened])
         refused(draw.choice([other.resume, lambda: other.resume(rounds=9), RunFolder(folder).delete]), BUSY)
-        refused(lambda: fl.run(six_rounds, folder), "already exists")
+        refused(lambda: fl.run(six_rounds.changed(seed=9), folder), "never overwritten")
         other.tell(title=f"round {result.round}")
         return draw.random() < 0.5
 

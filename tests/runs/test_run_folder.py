@@ -191,8 +191,8 @@ def test_an_existing_out_is_refused_and_untouched(six_rounds, tmp_path, half, th
     if there == "file":
         out.write_text("mine")
     before = {p: p.read_bytes() for p in [out, *out.rglob("*")] if p.is_file()}
-    with pytest.raises(fl.BadInput, match="already exists, and runs are never overwritten; choose another folder"):
-        fl.run(six_rounds, out=out)
+    with pytest.raises(fl.BadInput, match="uns are never overwritten. choose another folder"):
+        fl.run(six_rounds.changed(seed=9), out=out)
     assert {p: p.read_bytes() for p in [out, *out.rglob("*")] if p.is_file()} == before
 
 

@@ -70,6 +70,11 @@ class UserObject(Part):
     def _title(self) -> str:
         return self.title or type(self).__name__
 
+    @property
+    def _other_values(self) -> str:
+        """What a run had that recorded this code with another fingerprint."""
+        return f"other values of what {self.slot} = {self.title} refers to"
+
     def _as_call(self) -> Call:
         """The object's name stands for it, in place of its fingerprints."""
         cls = type(self)

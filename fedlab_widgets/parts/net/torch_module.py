@@ -71,6 +71,12 @@ class TorchModule(UserObject, Net):
             raise BadInput("it needs arguments; pass a module, or a function such as lambda: Model(10)")
         return cls.holding(model)
 
+    @property
+    def _other_values(self) -> str:
+        if not isinstance(self.value, nn.Module):
+            return super()._other_values
+        return f"other initial weights of net = {self.title}. Call torch.manual_seed before you create the module"
+
     @classmethod
     def snapshot(cls, value: Any) -> Any:
         return own_copy(value) if isinstance(value, nn.Module) else value

@@ -94,6 +94,14 @@ class Datasets(UserObject, Supervised):
         return self.sha256 + self.unlabelled_sha256   # of the samples themselves, whatever code and values made them
 
     @property
+    def _has_full_fingerprint(self) -> bool:
+        return self.value.scan.repeatable
+
+    @property
+    def _other_values(self) -> str:
+        return f"other samples of task = {self.title}"
+
+    @property
     def _client_names(self) -> tuple[str, ...]:
         return self.clients or meaningful_names(self.value.client_names)
 

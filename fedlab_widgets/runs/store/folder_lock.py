@@ -33,7 +33,7 @@ def new_folder(path: Path, numbered: bool = False, fill: Callable[[Path], object
     except OSError as error:
         if not numbered and os.path.lexists(path):
             raise BadInput(f"out = {str(path)!r} already exists, and runs are never overwritten; choose another "
-                           "folder, or continue that run with fedlab resume") from None
+                           "folder") from None
         cause = error.__context__ if isinstance(error, DiskProblem) else None   # its own message names the draft
         raise DiskProblem.of(cause if isinstance(cause, OSError) else error, path,
                              "free up space or choose another folder with out=") from None

@@ -47,9 +47,9 @@ from .folder_lock import ABOUT_WRITER, WRITER, locked, new_folder, writing_to
 from .private_folder import GITIGNORE, is_confidential, make_folder, refuse_kept_samples
 from .shared_files import write_once
 
-SPEC, EVENTS, SNAPSHOT, DATA, SOURCES, COLUMNS, ABOUT, BEST, INITIAL, PARENT, ORIGIN, _ = FILES = (
+SPEC, EVENTS, SNAPSHOT, DATA, SOURCES, COLUMNS, ABOUT, BEST, INITIAL, PARENT, ORIGIN, VALUES, _ = FILES = (
     "spec.json", "events.jsonl", "snapshot.safetensors", "data.safetensors", "sources.json", "columns.json",
-    "about.json", "best.safetensors", "initial.safetensors", "parent.jsonl", "origin.json", EXTERNAL)
+    "about.json", "best.safetensors", "initial.safetensors", "parent.jsonl", "origin.json", "values.json", EXTERNAL)
 HELD = 60.0         # seconds that a run waits for a file which it must write and another program holds open
 LARGEST_COPY = 50 * 2**20   # bytes of a user's rows that a run folder keeps a copy of, where the task allows one
 
@@ -412,6 +412,11 @@ def is_run(names: Iterable[str]) -> bool:
     names = set(names)
     others = (name for name in names if name.removesuffix(".part") not in FILES and not name.startswith("."))
     return SPEC in names and (EVENTS in names or not any(others))
+
+
+def holds_run(folder: Path) -> bool:
+    """Whether `fl.run` wrote this folder, with one seed or several."""
+    return folder.is_dir() and (is_run(os.listdir(folder)) or any(folder.glob(f"seed-*/{SPEC}")))
 
 
 def flatten(state: RunState, lazy: bool = False) -> dict[str, Any]:

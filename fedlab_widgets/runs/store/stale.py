@@ -14,18 +14,18 @@ from pydantic import BaseModel
 
 from ...core.errors import BadInput
 from ...core.events import Started
+from ...core.spec.auto import auto_names
 from ...core.text import listed
 from ...core.user_code.captured_values import CONSTANT, Value, captured_values
 from ...core.user_code.user_objects import code_versions, map_objects
 from ...experiments.experiment import Experiment
-from ...experiments.paths import differences
+from ...experiments.paths import differences, has_path, shown_at, value_at
 from ...experiments.supplied import settings_of
 from ...parts.task.arrays import kept_like
 from .folder_lock import write_shared
-from .run_folder import SPEC
+from .run_folder import PARENT, SPEC, VALUES
 from .stored_run import StoredRun
 
-VALUES = "values.json"   # beside the runs of a combination
 Names = tuple[str, ...]
 _BEFORE: dict[tuple[str, str, int], str] = {}   # the digest before training, of each value that training has changed
 
@@ -71,7 +71,7 @@ class Reuse:
 
     def digests(self, names: Names) -> dict[str, str]:
         """Those of a combination's code and values, as they were before any training."""
-        return _digests(self._values[names])
+        return digests_of(self._values[names])
 
     @contextmanager
     def recording(self, trained: Iterable[Names]) -> Iterator[None]:
@@ -93,7 +93,7 @@ class Reuse:
 
 def code_digests(experiment: Experiment) -> dict[str, str]:
     """The digests of the user's code and values in an experiment, as they were before any training."""
-    return _digests(captured_values({0: experiment})[0])
+    return digests_of(captured_values({0: experiment})[0])
 
 
 def has_other_code(folder: Path, digests: Mapping[str, str]) -> bool:
@@ -102,8 +102,14 @@ def has_other_code(folder: Path, digests: Mapping[str, str]) -> bool:
     return any(record.digests.get(key, now) != now for key, now in digests.items() if key not in record.changing)
 
 
-def _digests(values: Mapping[str, Value]) -> dict[str, str]:
+def digests_of(values: Mapping[str, Value]) -> dict[str, str]:
+    """What is recorded of the values."""
     return {_key(name): _BEFORE.get(_state(name, each), each.digest) for name, each in values.items()}
+
+
+def edited_values(digests: Mapping[str, str], values: Mapping[str, Value]) -> list[str]:
+    """The names of the values that differ from these recorded ones."""
+    return _differing(Record(digests=dict(digests)), values)
 
 
 def _note_changes(before: Mapping[str, Value], after: Mapping[str, Value], record: Record) -> None:
@@ -167,6 +173,22 @@ def _unknown(folder: Path, values: Mapping[str, Value]) -> list[str]:
     found += [f"{each.description} (which was not recorded)" for _, each, _ in values.values()
               if record.late and (not isinstance(each.value, CONSTANT) or each.key[0] == "import")]
     return [*dict.fromkeys(found)]
+
+
+def why_other_experiment(run: StoredRun, experiment: Experiment) -> str:
+    """How a run differs from the experiment's, apart from the user's code, or ""."""
+    if (run.path / PARENT).exists():
+        return f"{run.path} is a branch"
+    if paths := differing_settings(run.experiment, experiment):
+        then, now = (listed([_setting(e, path) for path in paths[:3]]) for e in (run.experiment, experiment))
+        return f"{run.path} contains a different experiment, with {then}, not {now}"
+    if run._automatic_interval > 1 and "every" not in auto_names(experiment.evaluate):
+        return f"{run.path} has evaluate.every = 'auto', not {experiment.evaluate.every}"
+    return ""
+
+
+def _setting(e: Experiment, path: str) -> str:
+    return f"{path} = {shown_at(e, path, value_at(e, path))!r:.80}" if has_path(e, path) else f"no {path}"
 
 
 def same_settings(stored: Experiment, experiment: Experiment) -> bool:
