@@ -295,8 +295,9 @@ class RunFolder:
         Returns whether it was written: an `optional` one is skipped if another program holds the file open.
         """
         tensors = {k: t.cpu() if isinstance(t, torch.Tensor) else t for k, t in flatten(state, lazy=True).items()}
+        written = event_log.complete_lines(self._log_file()).count(b"\n")   # a writer has repaired the log
         about = {"schema": str(SCHEMA), "round": str(state.round), "time": repr(state.time), "trips": str(state.trips),
-                 "events": str(self._lines()), "digest": _digest(tensors), **snapshot_index.notes(tensors, layout)}
+                 "events": str(written), "digest": _digest(tensors), **snapshot_index.notes(tensors, layout)}
         if events:
             about["next events"] = b"".join(map(event_log.line_of, events)).decode()
         with writing_to(self.path):

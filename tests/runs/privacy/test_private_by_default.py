@@ -142,8 +142,10 @@ def test_a_stopped_run_resumes_with_the_same_secrets(name):
     steps.close()
     key = {"correlated": "memory/privatise/shared/key", "labels": "memory/local/shared/key"}.get(name)
     before = key and run.tensor(key)
+    run = run.resume(progress=False, on_round=lambda result: result.round == 2)
+    assert len(run.history) == 2 and (key is None or run.tensor(key) == before)
     run = run.resume(progress=False)
-    assert run.status == "finished" and (key is None or run.tensor(key) == before)
+    assert run.status == "finished" and (key is None or run.tensor(key) == (before if name == "labels" else 0))
 
 
 @pytest.mark.parametrize("name", ["DP-SGD", "central"])
