@@ -33,6 +33,7 @@ from ..parts.correct.proximal import Proximal
 from ..parts.evaluate.accuracy import Accuracy
 from ..parts.local.private_sgd import PrivateSGD
 from ..parts.local.sgd import SGD
+from ..parts.net.cnn import CNN
 from ..parts.net.lenet import LeNet
 from ..parts.net.logistic import Logistic
 from ..parts.net.mlp import MLP
@@ -54,8 +55,6 @@ from ..parts.task.benchmarks.shipped import MNIST
 from .experiment import Evaluation, Experiment
 from .published_titles import TITLES
 
-TARGET = 0.97   # of McMahan et al.
-
 
 class Measure(NamedTuple):
     """The published number as a function of a run's test accuracies, one for each evaluation."""
@@ -63,6 +62,7 @@ class Measure(NamedTuple):
     text: str
     of: Callable[[Sequence[float]], float]
     decimals: int = 2
+    counts_rounds: bool = False   # whether a run ends when it reaches a target
 
 
 class Control(NamedTuple):
@@ -115,8 +115,11 @@ class Setting:
 
 LAST = Measure("test accuracy (%) after the last round", lambda scores: 100 * scores[-1])
 BEST = Measure("test accuracy (%) of the best round", lambda scores: 100 * max(scores))
-ROUNDS = Measure(f"rounds to {TARGET:.0%} test accuracy",
-                 lambda scores: next((i for i, score in enumerate(scores, 1) if score >= TARGET), math.nan), 0)
+
+
+def _rounds_to(target: float) -> Measure:
+    return Measure(f"rounds to {target:.0%} test accuracy",
+                   lambda scores: next((i for i, score in enumerate(scores, 1) if score >= target), math.nan), 0, True)
 
 
 def _mean_of_last(count: int) -> Measure:
@@ -149,13 +152,13 @@ def _one_client(base: Experiment, **changes: Any) -> Control:
 
 
 def _mcmahan() -> Setting:
-    base = _experiment("mcmahan-2nn", target=TARGET, task=MNIST(pixels="unit"), net=MLP(hidden=(200, 200)),
+    base = _experiment("mcmahan-2nn", target=0.97, task=MNIST(pixels="unit"), net=MLP(hidden=(200, 200)),
                        partition=IID(clients=100), schedule=Synchronous(sampler=UniformSampler(m=10)),
                        local=SGD(lr=0.1, batch=10))
     return Setting(
         base.name,
         "McMahan et al. (2017), Table 1 (2NN, C = 0.1, B = 10), checked in a third party's transcription of "
-        "the table", ROUNDS, 3,
+        "the table", _rounds_to(0.97), 3,
         (_case(base, "iid", 87, tolerance=0.3 * 87, control="fedsgd", rounds=2 * 87),
          _case(base, "two-shards", 664, tolerance=0.3 * 664, control="iid", rounds=2 * 664,
                partition=Shards(clients=100, shards=2))),
@@ -167,6 +170,22 @@ def _mcmahan() -> Setting:
          "The published values have no standard deviation; the tolerance is 30%."),
         # The paper's baseline: one step on all 600 samples of a client.
         (_control(base, "fedsgd", rounds=2 * 87, local__batch=600),))
+
+
+def _mcmahan_cnn() -> Setting:
+    base = _experiment("mcmahan-cnn", target=0.99, task=MNIST(pixels="unit"), net=CNN(channels=32, hidden=512),
+                       partition=IID(clients=100), schedule=Synchronous(sampler=UniformSampler(m=10)),
+                       local=SGD(lr=0.1, batch=10), rounds=150)
+    return Setting(
+        base.name,
+        "McMahan et al. (2017), Table 2 (CNN, IID, C = 0.1, B = 10), checked in a third party's transcription of "
+        "the table", _rounds_to(0.99), 3,
+        (_case(base, "five-epochs", 20, tolerance=0.3 * 20, control="fedsgd", local__epochs=5),
+         _case(base, "one-epoch", 34, tolerance=0.3 * 34, control="fedsgd")),
+        ("The paper's learning rates are tuned and not in the table; ours is 0.1, untuned.",
+         "The paper's initialisation and pixel scale are unknown to us; we use PyTorch's default and 0 to 1.",
+         "The published values have no standard deviation; the tolerance is 30%."),
+        (_control(base, "fedsgd", rounds=2 * 34, local__batch=600),))
 
 
 def _flamby() -> Setting:
@@ -315,7 +334,7 @@ def _byzfl() -> Setting:
 
 SETTINGS = {entry.name: entry for entry in (
     _niid_bench_cube(), _flamby(), _fedprox(), _niid_bench_adult(), _mcmahan(), _byzfl(), _opacus(), _bucketing(),
-    _niid_bench_mnist())}   # the cheapest first
+    _niid_bench_mnist(), _mcmahan_cnn())}   # the cheapest first
 
 
 def setting(name: str) -> Setting:

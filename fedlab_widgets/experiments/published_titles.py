@@ -10,4 +10,5 @@ TITLES = {
     "opacus-dp-sgd": "Opacus's DP-SGD on MNIST",
     "bucketing-mimic": "Bucketing against the mimic attack",
     "niid-bench-mnist": "NIID-Bench on MNIST",
+    "mcmahan-cnn": "McMahan's CNN on MNIST",
 }

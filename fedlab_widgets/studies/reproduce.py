@@ -16,7 +16,7 @@ from ..core.text import span
 from ..core.types import Stop, never
 from ..drawing.html_table import html_table, tag
 from ..experiments.experiment import Experiment
-from ..experiments.published import ROUNDS, SETTINGS, Case, Setting, setting
+from ..experiments.published import SETTINGS, Case, Setting, setting
 from ..runs import quick_try
 from ..runs.run import Run, run
 from ..runs.store.run_folder import PARENT, SPEC
@@ -242,7 +242,7 @@ class _Job:
     def seconds(self, device: str | None) -> float:
         """The expected time of what is left. A case that stops at a target is expected to take the published rounds."""
         e = self.experiment(0)
-        published = {case.name: case.published for case in self.setting.cases if self.setting.measure is ROUNDS}
+        published = {case.name: case.published for case in self.setting.cases if self.setting.measure.counts_rounds}
         rounds = published.get(self.name, e.rounds)
         left = sum(max(rounds - done, 1) for done in self.due().values())
         return left and e.forecast(device).seconds * left / e.rounds

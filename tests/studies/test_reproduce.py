@@ -7,12 +7,13 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.cli import _status
-from fedlab_widgets.experiments.published import ROUNDS, SETTINGS, TARGET, Control
+from fedlab_widgets.experiments.published import SETTINGS, Control
 from fedlab_widgets.experiments.published_titles import TITLES
 from fedlab_widgets.studies.reproduce import Outcome
 
 pytestmark = pytest.mark.slow
 
+ROUNDS = SETTINGS["mcmahan-2nn"].measure
 UNTESTED = "consistent, but does not test the method"
 UNFINISHED = "consistent, but the control has not finished"
 SHORT = {"rounds": 4, "local.epochs": 1}
@@ -54,7 +55,7 @@ def test_every_case_has_a_control_that_changes_only_what_it_tests(entry):
     for case in entry.cases:
         ours, control = case.experiment.as_it_works(), entry.experiments[case.control].as_it_works()
         changed = {field for field, value in ours if value != getattr(control, field)} - {"name"}
-        if entry.measure is ROUNDS:   # only a limit there
+        if entry.measure.counts_rounds:   # only a limit there
             changed.discard("rounds")
         assert changed and changed <= {"partition", "schedule", "local", "aggregate", "server"}, case.name
 
@@ -149,7 +150,7 @@ def test_other_runs_are_never_reported_as_the_published_setting(tiny, tmp_path, 
 
 
 def test_a_target_that_is_not_reached_is_a_miss():
-    assert ROUNDS.of([0.5, TARGET, 0.99]) == 2 and math.isnan(ROUNDS.of([0.5]))
+    assert ROUNDS.of([0.5, 0.97, 0.99]) == 2 and math.isnan(ROUNDS.of([0.5]))
     entry = SETTINGS["mcmahan-2nn"]
     assert Outcome(entry, entry.cases[0], (87, math.nan), ()).cells() == (
         "iid", "over 174", "2", "87", "26", "fedsgd: -", "miss")
