@@ -211,6 +211,13 @@ def test_anything_else_runs_in_plain_pytorch_with_a_reason(gpu, fields):
     assert used["path"] == "plain" and plan.world.obstacle and plan.world.obstacle in used["why"]
 
 
+def test_a_subclass_that_redefines_training_is_not_stacked_like_its_base(gpu):
+    with gpu():
+        plan, executor = ready(experiment(cnn, fl.PaidLabels(batch=4, checks=2)), None, "cuda")
+        expected = trained(replace(plan, world=plan.world.as_plain("")), fl.OneByOne(plain=True))
+        torch.testing.assert_close(trained(plan, executor), expected)
+
+
 def test_the_trial_rejects_wrong_statistics(gpu, monkeypatch):
     gradient = StackedModule.gradient
     monkeypatch.setattr(StackedModule, "gradient", lambda self, w, buffers, *rest: gradient(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import count
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, Protocol
 
 import torch
 from torch import Tensor
@@ -22,7 +22,6 @@ from .optimiser import Optimiser
 from .step_loop import Batch
 
 
-@runtime_checkable
 class Stackable(Protocol):
     """Local training that can stack clients whose model is otherwise on the plain path."""
 

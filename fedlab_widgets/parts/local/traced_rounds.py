@@ -1,4 +1,4 @@
-"""Which local training can stack the clients of a traced model that is otherwise on the plain path."""
+"""Which local training can stack the clients of a model that is otherwise on the plain path."""
 
 from __future__ import annotations
 
@@ -14,9 +14,18 @@ from .flat_loop import FlatRound
 TRAINING = {"train", "chunk_trainer", "_train_flat", "_train_plain"}
 
 
+def is_stackable(local: Local) -> bool:
+    """Whether `train_stacked` equals `local.train`, which it does not if a subclass has redefined only the latter."""
+    return "train_stacked" in vars(_training_class(local)) and not runs_user_code(local)
+
+
+def _training_class(local: Local) -> Any:
+    return next(base for base in type(local).__mro__ if vars(base).keys() & TRAINING)
+
+
 def traced_round(local: Local, world: World) -> Callable[..., FlatRound] | None:
     """The round that equals `local.train`, if the class that defines its training names one in `_flat_round`."""
-    owner: Any = next(base for base in type(local).__mro__ if vars(base).keys() & TRAINING)
+    owner = _training_class(local)
     if "_flat_round" not in vars(owner) or runs_user_code(local) or not all(map(is_affine, local.corrections)):
         return None
     training = owner._flat_round(local)
