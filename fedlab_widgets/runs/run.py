@@ -470,7 +470,7 @@ class Run(StoredRun, MemberHints):
         Args:
             x: As in `predict`, like `client`, `group` and `best`.
             y: The label of each sample, in their order and as in the training data; for regression, its target.
-            **objects: After a kernel restart, your own `net`, and the `task`, which defines the metrics.
+            **objects: After a kernel restart, your own `net`, and a `task` that has your own loss or metrics.
 
         Returns:
             The task's metrics and the loss, under their names in `history`. Example:
@@ -481,15 +481,13 @@ class Run(StoredRun, MemberHints):
         """
         from .export.evaluate import evaluate
         from .export.final_model import final_model
-        from .store.trained_model import restored
 
         if self.experiment.task.at_sites:
             raise BadInput("a run on real sites cannot evaluate new samples; score run.predict(x) with scikit-learn")
         self._supply(objects, strict=None)
         with cpu_only(self.events):
             model = final_model(self, client, best, True, False)
-            plan, _ = restored(RunFolder(self.path), self.experiment, self._checkpoint(best))
-            return evaluate(model, plan.world, x, y, group)
+            return evaluate(model, self.experiment, x, y, group)
 
     def save_model(
         self,

@@ -29,7 +29,10 @@ def assert_recorded(run, found):
         (np.array(["no", "yes"])[SIGN], {"loss": nn.CrossEntropyLoss(label_smoothing=0.2)}, "logistic"),
         (SIGN, {"loss": nn.BCELoss()}, nn.Sequential(nn.Linear(3, 1), nn.Sigmoid())),
         (SIGN, {"loss": nn.NLLLoss(), "metrics": ["log_loss"]}, nn.Sequential(nn.Linear(3, 2), nn.LogSoftmax(1))),
+        (SIGN, {"metrics": ["log_loss"]}, nn.Sequential(nn.Linear(3, 1), nn.Sigmoid())),
+        (SIGN, {"metrics": ["log_loss"]}, nn.Sequential(nn.Linear(3, 2), nn.Softmax(1))),
         (50 + 9 * X[:, 0], {}, "mlp"),
+        (50 + 9 * X[:, :1], {}, nn.Sequential(nn.Linear(3, 1), nn.Softplus())),
         (50 + 9 * X[:, :2], {"loss": nn.L1Loss()}, "mlp"),
     ],
 )

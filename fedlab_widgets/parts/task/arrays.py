@@ -216,9 +216,6 @@ class Arrays(Supervised):
         x, y = torch.zeros(2, *self.shape[1:]), torch.zeros(2, dtype=torch.int64)
         return Data(x, y, y, x, y, y, integer_inputs=self.integer_inputs, **self._fields_without_rows())
 
-    def _fields_without_rows(self) -> dict[str, Any]:
-        return self.model_copy(update={"clients": ("",)}).data_fields()   # only the rows may name many clients
-
     @property
     def has_byte_texts(self) -> bool:
         return self.byte_texts

@@ -193,6 +193,9 @@ class Supervised(Classification):
         return {name: getattr(self, name) for name in same} | {
             "client_names": self._client_names, "labels": self.labels or tuple(map(str, range(classes)))}
 
+    def _fields_without_rows(self) -> dict[str, Any]:
+        return self.model_copy(update={"clients": ("",)}).data_fields()   # only the rows may name many clients
+
     def _class_values(self, labels: Sequence[str]) -> list[Any]:
         return [*labels] if self.text_labels else written_values(labels)
 
