@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import ast
+import os
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from ..parts.task.arrays import Arrays
-from ..parts.task.origin import origin_of
+from ..parts.task.origin import READERS, SOURCE, Place, call_with, named_files, origin_of, shown
 from ..readers.tables.declared_schema import Schema
-
-READERS = ("fl.from_file", "fl.from_folder", "fl.from_interactions")
 
 
 class Reading(NamedTuple):
@@ -32,44 +31,31 @@ class Reading(NamedTuple):
     is_whole: bool
 
 
-def reading_of(task: Arrays, paths: Mapping[str, Path] | None = None) -> Reading | None:
+def reading_of(task: Arrays, paths: Mapping[Place, Path] | None = None) -> Reading | None:
     """How a task was read from files; None if that needs the user's objects, such as a data frame.
 
     The spec may come from anyone, so only a known reader with literal arguments is accepted.
 
     Args:
         task: The task.
-        paths: Where the files of each name are; by default where this process read them.
+        paths: Where its files are; by default where this process read them.
     """
+    origin = origin_of(task)
+    paths = paths or (origin.paths if origin else {})
     try:
-        call: Any = ast.parse(task.made_by, mode="eval").body
+        call: Any = ast.parse(call_with(task, paths), mode="eval").body
         reader, (source,) = ast.unparse(call.func), map(ast.literal_eval, call.args)
         keywords = _keywords(call)
     except (SyntaxError, ValueError, TypeError, AttributeError, RecursionError):
         return None
     if reader not in READERS or None in keywords:
         return None
-    origin, absent = origin_of(task), []
-    known = paths or (origin.paths if origin else {})
-
-    def located(name: Any) -> Any:
-        if isinstance(name, list):
-            return [*map(located, name)]
-        if isinstance(name, dict):
-            return {client: located(each) for client, each in name.items()}
-        path = known.get(name)
-        if path is not None:
-            name = (path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path).as_posix()
-        if not _exists(name):
-            absent.append(str(name))
-        return name
-
-    source = located(source)
+    sources = [shown(path) for (argument, _), path in paths.items() if argument == SOURCE]
+    names = sources or [name for (argument, _), name in named_files(task).items() if argument == SOURCE]
+    others = [shown(path) for (argument, _), path in paths.items() if argument != SOURCE]
+    absent = [name for name in (*names, *others) if not os.path.exists(name)]
     if task.memory_only:
         keywords["keep_rows"] = False
-    for argument in ("test", "validation", "table"):
-        if isinstance(keywords.get(argument), str) and keywords[argument] in known:
-            keywords[argument] = located(keywords[argument])
     return Reading(reader, source, keywords, absent, origin is not None and origin.fields == dict(task))
 
 
@@ -81,10 +67,3 @@ def _keywords(call: Any) -> dict[str, Any]:
         return Schema(**_keywords(node)) if is_schema else ast.literal_eval(node)
 
     return {keyword.arg: value_of(keyword.value) for keyword in call.keywords}
-
-
-def _exists(name: Any) -> bool:
-    try:
-        return Path(name).exists()
-    except (OSError, TypeError):
-        return False

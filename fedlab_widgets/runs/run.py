@@ -779,8 +779,8 @@ def open_run(path: str | Path) -> Run:
 
     - `best.safetensors`: the best round's checkpoint, with `evaluate.keep_best` or `patience`.
     - `initial.safetensors`: the initial trainable weights and buffers of your own module.
-    - `data.safetensors`: with `keep_rows=True`, your samples, up to 50 MB.
-    - `origin.json`: the paths of your data files, which are read again when the samples are needed.
+    - `data.safetensors`: with `keep_rows=True`, your samples.
+    - `origin.json`: the relative and absolute paths of your data files, which are read again when they are needed.
     - `.gitignore`: on your own data. Only you can then read the folder.
     - `columns.json`: the schema of a training table.
     - `parent.jsonl`: in a branch, its parent's later results.
@@ -943,6 +943,7 @@ def _continued(out: str | Path, experiments: list[Experiment], progress: bool | 
         )
     for each, experiment in zip(runs, experiments, strict=True):
         each._holding(with_objects_of(each.experiment, experiment))
+        each._folder.keep_rows(experiment.task)
     if not all(each.events for each in runs):
         record_values([each._folder for each in runs if not each.events], experiments[0])
     unfinished = next((each for each in runs if not is_finished(each.events)), None)

@@ -46,7 +46,7 @@ class GivenTable:
     def rebuilds(self, stored: arrays.Arrays) -> bool:
         """Whether the table gives the samples of a stored task. They then live as long as this object."""
         key = stored.sha256, stored.sha256 in arrays.STORED_SCHEMAS
-        if key not in self._rebuilt and stored.title == self.name:
+        if key not in self._rebuilt:
             with warnings.catch_warnings(action="ignore"):
                 self._rebuilt[key] = self._samples_of(stored)
         return self._rebuilt.get(key) is not None
@@ -59,7 +59,7 @@ class GivenTable:
             with suppress(ValueError, TypeError, LookupError, OSError):  # then it is another table
                 table = _with_units_as_text(read() if read is self.earlier else read(**decoding), stored_schema)
                 for layout, schema in _layouts(table, self._request_for(read, stored), stored):
-                    task = frame_task(layout, schema, self.name, False, self.options)[0]
+                    task = frame_task(layout, schema, stored.title, False, self.options)[0]
                     if arrays.same_data(task, stored.sha256):
                         arrays.SCHEMAS[stored.sha256] = schema
                         return arrays.ROWS[stored.sha256]

@@ -22,6 +22,7 @@ STORED = {
     "earlier_frames": "parts",
     "earlier_labs": "widgets",
     "earlier_notes": "core",
+    "earlier_origins": "parts",
     "earlier_privacy": "engine",
     "earlier_runs": "engine",
     "earlier_encoding": "readers",

@@ -213,7 +213,7 @@ def test_another_process_reads_the_file_again(stopped, warm_python, same_bits, t
     elsewhere.mkdir()
     assert str(tmp_path) not in (folder / "spec.json").read_text()
     original = Path("table.csv").rename("moved.csv")
-    assert "call fl.from_file('table.csv'" in warm_python(ELSEWHERE, folder, RESUME, cwd=elsewhere)
+    assert "call fl.from_file(...," in warm_python(ELSEWHERE, folder, RESUME, cwd=elsewhere)
     TABLE[1:].to_csv("table.csv", index=False)
     assert "table.csv has changed" in warm_python(ELSEWHERE, folder, RESUME, cwd=elsewhere)
     original.replace("table.csv")

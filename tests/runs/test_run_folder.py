@@ -14,7 +14,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core import events
 from fedlab_widgets.parts.task import arrays
 from fedlab_widgets.runs.run import resume
-from fedlab_widgets.runs.store import replay, run_folder
+from fedlab_widgets.runs.store import replay
 
 # --- events ---------------------------------------------------------------------------------------------------------
 
@@ -270,11 +270,10 @@ def test_small_rows_are_copied_and_a_fresh_process_resumes(facts, same_bits, war
 
 
 @pytest.mark.slow
-def test_large_rows_are_asked_for(stopped, warm_python, own, tmp_path, monkeypatch):
+def test_missing_rows_are_asked_for(stopped, warm_python, own, tmp_path):
     kept, experiment = own
-    monkeypatch.setattr(run_folder, "LARGEST_COPY", 100)
-    folder = stopped(experiment, tmp_path / "large", 2)
-    assert not (folder / "data.safetensors").exists()
+    folder = stopped(experiment, tmp_path / "run", 2)
+    (folder / "data.safetensors").unlink()
     again = "print(resume(sys.argv[1], progress=False).status)"
     first, second = warm_python(RESUME + ROWS + again, folder).splitlines()
     assert re.fullmatch(r"task = 'own': the data with fingerprint \w{12}… are not loaded; call fl.from_arrays with "

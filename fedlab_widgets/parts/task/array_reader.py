@@ -69,7 +69,7 @@ def from_arrays(
         client: The client of each sample, shape [n]. If given, these are the experiment's clients.
         name: Display name of the dataset. It affects no result.
         favourable: The class that is good to get, which gaps and mitigations need; by default only 1, True or yes.
-        keep_rows: True saves a copy of the data in run folders if it is under 50 MB. By default none is saved, so
+        keep_rows: True saves a copy of the data in run folders. By default none is saved, so
             resuming in another process needs the same arrays again. False also keeps the features of `fl.Pretrained`
             out of your cache folder.
         test: `(X, y)`, `(X, y, group)`, X if there is no y, a boolean mask, or the fraction to split off (default 0.2).

@@ -7,6 +7,7 @@ import warnings
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from copy import copy
 from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
@@ -19,6 +20,7 @@ from ...readers.samples.own_hashes import HASHES
 
 if TYPE_CHECKING:
     from ...stored.earlier_frames import GivenTable
+    from .origin import Origin
 
 MOST_EARLIER = 7  # readings of one input: each holds on to it, and a task may be made many times
 
@@ -32,12 +34,18 @@ class Rows(dict[str, np.ndarray]):
         positions: If this process has read them, where the samples were that no fingerprinted array locates: those of
             a separate "test" or "validation" set, or all "texts".
         table: The table that they were made of, if any.
+        origin: The files that this process last read them from.
+        hashed: What the fingerprint covers after the title, step by step: arrays, and the names of their codes.
     """
 
     title = ""
     photos: PhotoSet | None = None
     positions: Mapping[str, np.ndarray] = {}
     table: GivenTable | None = None
+    origin: Origin | None = None
+    hashed: tuple[tuple[tuple[str, ...], Mapping[str, tuple[str, ...]]], ...] = ()
+    _fingerprints: Mapping[str, str] = {}  # by title
+    _renamed: Mapping[str, Rows] = {}  # by fingerprint
     _earlier_readings: tuple[Callable[[], str], ...] = ()
     _earlier: dict[str, Rows] | None = None
 
@@ -55,6 +63,23 @@ class Rows(dict[str, np.ndarray]):
                 if (found := ROWS[fingerprint]) is not self:
                     self._earlier |= {fingerprint: found} | found.earlier()
         return self._earlier
+
+    def serve_as(self, fingerprint: str, title: str) -> bool:
+        """Whether the rows have this fingerprint under another title. If so, tasks with it find them from now on."""
+        if title == self.title or not self.hashed:
+            return False
+        if title not in self._fingerprints:
+            digest = title
+            for arrays, names in self.hashed:
+                digest = _fingerprint({name: self[name] for name in arrays if name in self}, names, digest)
+            self._fingerprints = {**self._fingerprints, title: digest}
+        if self._fingerprints[title] != fingerprint:
+            return False
+        same = ROWS.setdefault(fingerprint, Rows())
+        same.update(self)  # with what no fingerprint covers, which a run checks by `external_files`
+        same.title, same.photos, same.positions, same.origin = title, self.photos, self.positions, self.origin
+        self._renamed = {**self._renamed, fingerprint: same}
+        return True
 
 
 ROWS: WeakValueDictionary[str, Rows] = WeakValueDictionary()
@@ -80,7 +105,8 @@ def keeping_the_last() -> Iterator[None]:
 def kept(rows: dict[str, np.ndarray], names: Mapping[str, tuple[str, ...]], title: str) -> str:
     """Register rows for the task that is about to be made of them, and return their fingerprint."""
     fingerprint = _fingerprint(rows, names, title)
-    keep(fingerprint, rows | names_as_arrays(names.get("client", ()))).title = title
+    held = keep(fingerprint, rows | names_as_arrays(names.get("client", ())))
+    held.title, held.hashed = title, ((tuple(rows), copy(names)),)
     return fingerprint
 
 
@@ -89,7 +115,8 @@ def extended(fingerprint: str, more: dict[str, np.ndarray], names: Mapping[str, 
     rows, both = ROWS[fingerprint], _fingerprint(more, names, fingerprint)
     if _LAST and _LAST[-1] is rows:  # one call of a reader takes one place
         _LAST.pop()
-    keep(both, rows | more).title = rows.title
+    held = keep(both, rows | more)
+    held.title, held.hashed = rows.title, (*rows.hashed, (tuple(more), copy(names)))
     return both
 
 

@@ -39,7 +39,17 @@ REREADERS: dict[str, Callable[[], None]] = {}   # by fingerprint, what reads the
 STORED_SCHEMAS: dict[str, Callable[[], dict | None]] = {}   # by fingerprint, what reads a stored run's schema
 SPLIT_KEYS = ("times", "ids", "held_out", HASHES)
 STORAGE = ("keep_rows", "memory_only", "text_labels")   # fields that change no result
+NAMING = ("name", "test", "validation", "table")   # arguments that may name files; rows and fields show their effect
 UNTITLED = "my data"
+
+
+class NotLoaded(BadInput):
+    """This process lacks a task's rows, and has no file to read them from."""
+
+    @classmethod
+    def of(cls, task: Arrays, fix: str, why: str = "") -> NotLoaded:
+        return cls(f"task = {task.title!r}: the data with fingerprint {task.sha256[:12]}… are not loaded{why}; "
+                   + advice("data", fix))
 
 
 @dataclasses.dataclass(frozen=True)
@@ -70,7 +80,7 @@ class Arrays(Supervised):
     appended: int = Field(0, ge=0, description="number of samples in a separate test set, which are stored last")
     used: str = Field("", repr=False, description="which rows of a frame became samples, if some were dropped")
     integer_inputs: bool = Field(False, description="whether the features were given as integers")
-    keep_rows: bool | None = Field(None, description="True copies data of up to 50 MB into run folders; False also "
+    keep_rows: bool | None = Field(None, description="True copies the data into run folders; False also "
                                                      "keeps a backbone's features off the disk")
     made_by: str = Field("fl.from_arrays with the same arrays", description="the call that recreates the task")
     ids_of_copies: bool = Field(False, title="IDs of copies", json_schema_extra=OMIT_DEFAULT,
@@ -249,7 +259,10 @@ class Arrays(Supervised):
 
     def external_files(self) -> dict[str, str]:
         """The fingerprints of what the task's own omits: any original images, and IDs whose hashes decide."""
-        rows = ROWS[self.sha256] if find_rows(self) else Rows()
+        try:
+            rows = rows_of(self)
+        except NotLoaded:
+            return {}
         found = {"an image": rows.get(DIGESTS), "an ID": rows.get(HASHES) if self._has_own_hashes else None}
         return {f"{what} of task = {self.title!r}": hashlib.sha256(values).hexdigest()
                 for what, values in found.items() if values is not None}
@@ -334,19 +347,26 @@ def _floats(x: torch.Tensor) -> torch.Tensor:
 
 
 def rows_of(task: Arrays) -> Rows:
-    """The rows behind a task, by field name. Raises BadInput when this process does not have them."""
-    if not find_rows(task):
-        raise BadInput(f"task = {task.title!r}: the data with fingerprint {task.sha256[:12]}… are not loaded; "
-                       + advice("data", f"call {task.made_by} first"))
+    """The rows behind a task, by field name, which may be here under another title or in a stored run's files.
+
+    Raises NotLoaded if they are not found, and BadInput if those files have changed.
+    """
+    if not has_rows(task):
+        if not any(_serve(fingerprint, task) for fingerprint in [*ROWS]) and task.sha256 in REREADERS:
+            REREADERS[task.sha256]()
+        if not has_rows(hold(task)):
+            raise NotLoaded.of(task, f"call {task.made_by} first")
     return ROWS[task.sha256]
 
 
-def find_rows(task: Arrays) -> bool:
-    """`has_rows`, after reading a stored run's files again if that is needed. Raises BadInput if they have changed."""
-    if not has_rows(task) and task.sha256 in REREADERS:
-        REREADERS[task.sha256]()
-        hold(task)
-    return has_rows(task)
+def _serve(fingerprint: str, task: Arrays) -> bool:
+    """Whether the rows with this fingerprint are the task's but for their title. It then finds them."""
+    if not ROWS.get(fingerprint, Rows()).serve_as(task.sha256, task.title):
+        return False
+    if fingerprint in SCHEMAS:
+        SCHEMAS.setdefault(task.sha256, SCHEMAS[fingerprint])
+    hold(task)
+    return True
 
 
 def rows_behind(parts: Iterable[object]) -> list[tuple[Arrays, dict[str, np.ndarray]]]:
@@ -380,7 +400,7 @@ def has_rows(task: Any) -> bool:
         return True
     with array_store.keeping_the_last():
         return array_store.is_known(task.sha256, task.title) or any(
-            table.rebuilds(task) for table in array_store.given_tables())
+            table.rebuilds(task) for table in array_store.given_tables() if table.name == task.title)
 
 
 def same_data(task: Any, fingerprint: str) -> bool:
@@ -389,10 +409,28 @@ def same_data(task: Any, fingerprint: str) -> bool:
         task.sha256 == fingerprint or task.sha256 in ROWS and fingerprint in ROWS[task.sha256].earlier())
 
 
-def same_table(task: Any, stored: Any) -> bool:
-    """Whether the table of a task gives the samples of a stored task, under that one's schema."""
-    table = ROWS.get(task.sha256, Rows()).table if isinstance(task, Arrays) and isinstance(stored, Arrays) else None
-    return table is not None and table.rebuilds(stored)
+def same_samples(task: Any, stored: Any) -> bool:
+    """Whether a task's input gives the samples of a stored task, whatever their titles. That one then finds them."""
+    if not (isinstance(task, Arrays) and isinstance(stored, Arrays)):
+        return False
+    if task.sha256 == stored.sha256 or _serve(task.sha256, stored):
+        return True
+    rows = ROWS.get(task.sha256, Rows())
+    return (any(each == stored.sha256 or _serve(each, stored) for each in rows.earlier())
+            or rows.table is not None and rows.table.rebuilds(stored))
+
+
+def named_like(task: Any, stored: Any) -> Any:
+    """The task under the title and file names of a stored one, if the same call has read the same rows."""
+    def call(each: Arrays) -> tuple[str, dict[str, str]]:
+        named = each.reader_arguments.items()
+        return each.made_by.partition("(")[0], {key: value for key, value in named if key not in NAMING}
+
+    if not (isinstance(task, Arrays) and isinstance(stored, Arrays)) or call(task) != call(stored):
+        return task
+    if task.sha256 != stored.sha256 and not _serve(task.sha256, stored):
+        return task
+    return task.model_copy(update={name: getattr(stored, name) for name in ("title", "sha256", "made_by")})
 
 
 def kept_like(task: Any, other: Any) -> Any:

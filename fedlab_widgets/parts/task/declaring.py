@@ -14,7 +14,7 @@ from ...readers.tables.declared_schema import Schema
 from ...readers.tables.table import Table
 from .arrays import Arrays, has_rows, rows_of, same_data
 from .declared_frame import STATED, UNDECLARED, declared_task
-from .origin import origin_of, read_from
+from .origin import origin_of, with_origin
 
 REPLACED = (*STATED, *UNDECLARED, "schema")  # the reader's arguments whose place a new schema takes
 
@@ -47,7 +47,7 @@ def with_schema(task: Arrays, schema: Schema) -> Arrays:
     source = _SOURCES[task.sha256]
     declared = _read(source, schema).model_copy(update={"made_by": reader_call(task, schema_call(schema))})
     if origin := origin_of(task):
-        read_from(declared, [*origin.paths.values()])
+        with_origin(declared, origin.paths)
     edits = {name: value for name, value in task if name != "made_by" and value != source.fields[name]}
     return declared.model_copy(update=edits)
 

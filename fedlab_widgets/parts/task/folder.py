@@ -91,7 +91,7 @@ def from_folder(
             if all have the same and no side exceeds 64, otherwise 64.
         colour: False for one channel, True for three. By default one channel if all files are greyscale.
         name: Display name of the dataset; by default the folder's name.
-        keep_rows: Save a copy of the data in run folders if it is under 50 MB. By default none is saved, but
+        keep_rows: Save a copy of the data in run folders. By default none is saved, but
             `fl.Pretrained` caches its features in your cache folder; False prevents that too.
         test: A second folder with the same classes, and perhaps clients; {client: folder}; or the fraction to split
             off (default 0.2). With a table, also further tables or a mask, as in `from_file`. Their images are looked
@@ -158,7 +158,7 @@ def from_folder(
     if rows and not made.task.labels:
         fields["labels"] = tuple(map(str, rows.labels))
     _report(made, found, rows)
-    return read_from(made.task.model_copy(update=fields), folder, test, validation, table)
+    return read_from(made.task.model_copy(update=fields), folder, test=test, validation=validation, table=table)
 
 
 def _checked_folder(path: str | Path) -> Path:

@@ -253,7 +253,8 @@ def from_file(path: Any, outcome: Any = None, **choices: Any) -> Arrays:
     for argument in ("test", "validation"):
         if isinstance(choices.get(argument), (str, os.PathLike)):
             choices[argument] = Path(choices[argument]).name
-    return read_from(made_by(task, f"fl.from_file({given!r}, ", joining | choices | how, name), path, test, validation)
+    task = made_by(task, f"fl.from_file({given!r}, ", joining | choices | how, name)
+    return read_from(task, path, test=test, validation=validation)
 
 
 def from_table(

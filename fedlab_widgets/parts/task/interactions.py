@@ -97,7 +97,7 @@ def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, te
         k: The length of the ranking that recall and NDCG are computed on.
         primary_metric: The metric that leads reports, "recall" or "ndcg". Both are recorded.
         name: Display name of the dataset; by default the file's.
-        keep_rows: Save a copy of the data in run folders if it is under 50 MB. Without a copy, resuming and
+        keep_rows: Save a copy of the data in run folders. Without a copy, resuming and
             recommending in another process need this call again.
         names: The column names of a file without a header. Like `encoding` and `sheet`, as in `fl.from_file`.
 
@@ -134,7 +134,7 @@ def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, te
         "validation": 0 if validated else validation, "validation_samples": validated,
         "primary_metric": primary_metric, "made_by": _call(source, arguments)}
     task = Interactions(**fields)
-    read_from(task, source, test, validation)
+    read_from(task, source, test=test, validation=validation)
     again = partial(from_interactions, source, user, item, time=time, name=title, **reading)
     if read.validation_column is not None:   # 0.9 trained on the marked rows
         earlier_read_as(task, lambda: again(test=test, validation=0).sha256)

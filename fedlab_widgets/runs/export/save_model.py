@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import os
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -20,12 +21,14 @@ from ...core.random.rng import seeded
 from ...engine.privacy.published import privacy_facts
 from ...parts.net.language_model import language_model
 from ...parts.net.special_modules import TextReader
+from ...parts.task.arrays import Arrays
 from ...parts.task.datasets import Datasets
 from ...parts.task.language import is_tokenised
 from ...readers.text.tokenizer import tokenizer_of
 from ..report.primary_metric import PrimaryMetric
 from ..report.run_metrics import guarantee
 from ..report.shortfalls import partial_mitigations
+from ..store.data_origin import located_call
 from ..store.folder_lock import whole_folder
 from ..store.stored_run import StoredRun
 from . import portable_reader
@@ -40,7 +43,10 @@ FIXED_BATCH = 16   # samples per batch, for a model that cannot be traced for an
 
 def save_model(model: FinalModel, folder: Path, run: StoredRun) -> Path:
     """See `Run.save_model`."""
-    refuse_undeclared(model, run.experiment)
+    task = model.task
+    if isinstance(task, Arrays):   # the refusal shows a call to run
+        task = task.model_copy(update={"made_by": located_call(task, run.path)})
+    refuse_undeclared(replace(model, task=task), run.experiment)
     about: dict[str, Any] = {}
     if positives := PrimaryMetric.of(run.events).positives:
         about["positive_class"] = dict(positives)

@@ -13,6 +13,7 @@ from ...core.text import listed
 from ...core.user_code.captured_values import Value, captured_values
 from ...core.user_code.user_objects import UserObject, map_objects
 from ...experiments.experiment import Experiment
+from ...parts.task.arrays import named_like
 from .continuation import why_run_is_outdated
 from .extension import extended
 from .external_files import changed_files
@@ -60,6 +61,7 @@ def _differences(
         yield f"{runs[0].path} is a run with seeds = {len(runs)}, not {len(experiments)}"
     for run, experiment in zip(runs, experiments, strict=True):
         wanted = _as_extended(experiment, run)
+        wanted = wanted.model_copy(update={"task": named_like(wanted.task, run.experiment.task)})
         if reason := why_other_experiment(run, wanted):
             yield reason
         if reason := why_run_is_outdated(run):

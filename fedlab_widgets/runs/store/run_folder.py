@@ -51,7 +51,6 @@ SPEC, EVENTS, SNAPSHOT, DATA, SOURCES, COLUMNS, ABOUT, BEST, INITIAL, PARENT, OR
     "spec.json", "events.jsonl", "snapshot.safetensors", "data.safetensors", "sources.json", "columns.json",
     "about.json", "best.safetensors", "initial.safetensors", "parent.jsonl", "origin.json", "values.json", EXTERNAL)
 HELD = 60.0         # seconds that a run waits for a file which it must write and another program holds open
-LARGEST_COPY = 50 * 2**20   # bytes of a user's rows that a run folder keeps a copy of, where the task allows one
 
 
 class RunFolder:
@@ -97,11 +96,18 @@ class RunFolder:
         """Note where the samples were read, and copy them if the user has asked for that."""
         from .data_origin import origin_record  # built-in datasets need none of the readers
 
-        if paths := origin_record(task):
-            self.write(ORIGIN, [json.dumps(paths, indent=2).encode()])
-        if task.keep_rows and sum(a.nbytes for a in arrays.rows_of(task).values()) <= LARGEST_COPY:
-            tensors = {name: torch.from_numpy(a) for name, a in arrays.rows_of(task).items()}
+        if files := origin_record(task, self.path):   # a draft is as deep as the folder that it becomes
+            self.write(ORIGIN, [json.dumps(files, indent=2).encode()])
+        if task.keep_rows:
+            tensors = _tensors_of(task)
             self.write_tensors(DATA, tensors, _digest(tensors), near)
+
+    def keep_rows(self, task: object) -> None:
+        """Add the samples to a run that lacks them, if the task asks for a copy. Raises BadInput and DiskProblem."""
+        if isinstance(task, arrays.Arrays) and task.keep_rows and not (self.path / DATA).exists():
+            tensors = _tensors_of(task)
+            with self.writing():
+                self.write(DATA, tensor_file.pieces(tensors, {"digest": _digest(tensors)}))
 
     def write_tensors(self, name: str, tensors: Mapping[str, Stored], digest: str, near: Path | None = None) -> None:
         """Create a file that other runs may have too, as `fill` describes. Raises DiskProblem."""
@@ -242,8 +248,10 @@ class RunFolder:
         except (SafetensorError, ValueError, KeyError, TypeError) as error:
             if isinstance(error, BadInput):
                 raise
+            from .data_origin import located_call
+
             raise BadInput(f"{self.path / DATA} is damaged ({error}); restore it from a copy, or delete it and call "
-                           f"{task.made_by} first") from None
+                           f"{located_call(task, self.path)} first") from None
         array_store.keep(task.sha256, {name: t.clone().numpy() for name, t in tensors.items()})
         if schema := self.schema():
             arrays.put_schema(task, schema)
@@ -454,6 +462,10 @@ def unflatten(tensors: Mapping[str, Stored], about: dict[str, str], blank: RunSt
     own = None if blank.own is None else table("own", blank.own)
     return RunState(tensor("model", blank.model), own, memory, int(about["round"]),
                  float(about["time"]), int(about["trips"]))
+
+
+def _tensors_of(task: arrays.Arrays) -> dict[str, torch.Tensor]:
+    return {name: torch.from_numpy(values) for name, values in arrays.rows_of(task).items()}
 
 
 def _digest(tensors: Mapping[str, Stored]) -> str:

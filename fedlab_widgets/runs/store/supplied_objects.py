@@ -21,7 +21,7 @@ from ...core.user_code.user_objects import UserObject, map_objects
 from ...experiments.experiment import Experiment
 from ...parts.net.base import Net
 from ...parts.net.torch_module import TorchModule
-from ...parts.task.arrays import same_data, same_table
+from ...parts.task.arrays import same_samples
 from .external_files import check_unchanged, with_recorded_revisions
 from .named_weights import referenced, references
 from .run_folder import INITIAL, RunFolder
@@ -67,9 +67,10 @@ def supplied(folder: RunFolder, experiment: Experiment, given: Mapping[str, Any]
     """
     check_slots(given)
     experiment = with_recorded_revisions(folder.path, experiment)
+    is_same_task = same_samples(given.get("task"), experiment.task)   # first, so that no other file is looked for
     check_unchanged(folder.path, experiment if "task" in used else experiment.net, strict is not False)
     waiting = {slot: list(value) if isinstance(value, (list, tuple)) and slot != "task" else [value]
-               for slot, value in given.items() if value is not None}
+               for slot, value in given.items() if value is not None and not (slot == "task" and is_same_task)}
 
     def restore(part: UserObject) -> UserObject:
         is_strict = part.slot != "net" if strict is None else strict
@@ -89,8 +90,7 @@ def supplied(folder: RunFolder, experiment: Experiment, given: Mapping[str, Any]
     for slot, values in waiting.items():
         recorded = getattr(experiment, slot)
         wanted = getattr(recorded, "sha256", recorded)
-        if any(getattr(value, "sha256", value) != wanted and not same_data(value, str(wanted))
-               and not same_table(value, recorded) for value in values):
+        if any(getattr(value, "sha256", value) != wanted for value in values):
             raise BadInput(f"{slot} does not match this run, which used {getattr(recorded, 'title', recorded._title)}; "
                            "pass the original, or omit the argument")
     return experiment

@@ -77,7 +77,7 @@ WORDS = {
         "with an indicator feature.",
         "Run both: values are often not missing at random."),
     "keeping a copy": Word(
-        "Stores a copy of your data (if under 50 MB) in the run folder, so that the run can be resumed elsewhere. "
+        "Stores a copy of your data in the run folder, so that the run can be resumed elsewhere. "
         "Otherwise the folder has only settings and results, and resuming asks for the file again.",
         "Leave it unticked for personal data that must not be copied.",
         "Tick it only for data that you may share along with the run folder."),

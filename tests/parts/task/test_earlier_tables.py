@@ -73,7 +73,7 @@ def test_the_rows_of_a_stored_run_come_back(case, tmp_path):
     task, stored = made(case, tmp_path), arrays.Arrays(title="people", sha256=FINGERPRINTS[case])
     assert task.sha256 != stored.sha256
     assert arrays.has_rows(stored) and not arrays.has_rows(arrays.Arrays(title="people", sha256="0" * 64))
-    assert arrays.same_data(task, stored.sha256) if case == "arrays" else arrays.same_table(task, stored)
+    assert arrays.same_data(task, stored.sha256) if case == "arrays" else arrays.same_samples(task, stored)
 
 
 def test_a_run_continues_on_its_rows_and_a_sweep_mixes_no_others(tmp_path):

@@ -4,7 +4,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.decoding import as_utf8
-from fedlab_widgets.parts.task.arrays import STORED_SCHEMAS, same_table
+from fedlab_widgets.parts.task.arrays import STORED_SCHEMAS, same_samples
 from fedlab_widgets.readers.tables import table_schema
 
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -40,7 +40,7 @@ def test_a_named_encoding_overrides_and_finds_the_runs_of_0_9(tmp_path, monkeypa
     stored = fl.from_file(written(tmp_path, "cp1251"), "y", encoding="cp1252")
     assert "Ìîñêâà" in stored.table_schema()["columns"][1]["values"]
     monkeypatch.setitem(STORED_SCHEMAS, stored.sha256, stored.table_schema)
-    assert same_table(fl.from_file(tmp_path / "a.csv", "y"), stored)
+    assert same_samples(fl.from_file(tmp_path / "a.csv", "y"), stored)
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from PIL import Image
 from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
-from fedlab_widgets.parts.task.arrays import rows_of, same_data, same_table
+from fedlab_widgets.parts.task.arrays import rows_of, same_data, same_samples
 from fedlab_widgets.widgets.data.own_data import YourFile
 
 EAST, WEST, TRAIN, TEST, VALID = range(12), range(12, 24), range(24), range(24, 36), range(36, 48)
@@ -219,4 +219,4 @@ def test_runs_that_trained_on_splits_find_their_rows():
             assert len(stored.restored(task).load().client.unique()) == 4
         else:
             stored = fl.Arrays(title=task.title, sha256=fingerprint)
-            assert task.sha256 != fingerprint and (same_data(task, fingerprint) or same_table(task, stored))
+            assert task.sha256 != fingerprint and (same_data(task, fingerprint) or same_samples(task, stored))

@@ -8,7 +8,7 @@ from torch import nn
 from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
-from fedlab_widgets.parts.task.arrays import STORED_SCHEMAS, rows_of, same_data, same_table
+from fedlab_widgets.parts.task.arrays import STORED_SCHEMAS, rows_of, same_data, same_samples
 from fedlab_widgets.readers.tables import table_schema
 from fedlab_widgets.widgets.data.guess_columns import task_kind
 
@@ -106,7 +106,7 @@ def test_runs_that_took_measurements_for_categories_find_their_samples(monkeypat
     stored = fl.from_frame(frame.astype({"size": "category"}), "y", kind="classification")
     monkeypatch.setitem(STORED_SCHEMAS, stored.sha256, stored.table_schema)
     task = fl.from_frame(frame, "y")
-    assert (task.kind, task.shape[1]) == ("regression", 1) and same_table(task, stored)
+    assert (task.kind, task.shape[1]) == ("regression", 1) and same_samples(task, stored)
 
 
 @pytest.mark.parametrize("first, second", [("{} mm", "{} cm"), ("${}", "€{}"), ("{}", "{} mm")])
