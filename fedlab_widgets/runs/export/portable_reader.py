@@ -11,7 +11,7 @@ MODULES = {
     "core": "decoding errors identifiers text",
     "core/data": "class_values",
     "drawing": "spreadsheet",
-    "readers": "splits user_arrays",
+    "readers": "download_sources splits user_arrays",
     "readers/features": "saved_backbone",
     "readers/images": "image_files",
     "readers/tables": "cell_formats csv_layout date_formats party_tables read_table sheet_as_csv table "
