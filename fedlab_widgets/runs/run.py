@@ -920,16 +920,20 @@ def run(
 
             run_seeds(folders, experiments, executor, device, workers, chunk, stop, progress, on_round)
     except KeyboardInterrupt as interrupt:
-        command = f"fedlab resume {path}"
-        if runs_user_code(*parts_in(experiment)):  # which no other process has
-            command = f"the same call and out={str(path)!r}" if out else f"fl.open_run({str(path)!r}).resume()"
-        if placed_executor.remote:
-            command = f"fl.open_run({str(path)!r}).resume(executor=study.executor())"
+        command = _how_to_continue(path, experiment, placed_executor, is_named=out is not None)
         interrupt.add_note(f"completed rounds are saved; continue with {command}")
         raise
     other_seeds = zip(folders[1:], experiments[1:], strict=True)
     replicates = [Run(folder.path)._holding(settings) for folder, settings in other_seeds]
     return Run(folders[0].path, replicates)._holding(experiment)
+
+
+def _how_to_continue(path: Path, experiment: Experiment, executor: Executor, is_named: bool) -> str:
+    if executor.remote:
+        return f"fl.open_run({str(path)!r}).resume(executor=study.executor())"
+    if not runs_user_code(*parts_in(experiment)):  # which the command line would lack
+        return f"fedlab resume {path}"
+    return "the same call" if is_named else f"fl.open_run({str(path)!r}).resume()"
 
 
 def _continued(out: str | Path, experiments: list[Experiment], progress: bool | None, **how: Any) -> Run:

@@ -1,5 +1,6 @@
 """`fl.run` with the `out` of the same run continues or returns it, and refuses any other."""
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -34,6 +35,11 @@ class Points(torch.utils.data.Dataset):
 class Weighted(fl.Method):
     def train(self, model, loader, client):
         self.sgd(model, loader, lambda x, y: SETTINGS["weight"] * F.cross_entropy(model(x), y))
+
+
+class Scaled(nn.Linear):
+    def forward(self, x):
+        return SETTINGS["weight"] * super().forward(x)
 
 
 def module(seed=0):
@@ -116,6 +122,27 @@ def test_an_edited_variable_or_sample_is_refused(tmp_path, refused, monkeypatch)
         refused(lambda: run(e(), out), "SETTINGS")
     (out / VALUES).unlink()
     refused(lambda: run(e(), out), "no record")
+
+
+def test_a_variable_of_the_model_is_named_instead_of_its_weights(tmp_path, refused, monkeypatch):
+    def e():
+        with torch.random.fork_rng():
+            torch.manual_seed(0)
+            return experiment(net=Scaled(3, 2))
+
+    out = run(e(), tmp_path / "run").path
+    monkeypatch.setitem(SETTINGS, "weight", 2.0)
+    assert "manual_seed" not in refused(lambda: run(e(), out), "SETTINGS")
+
+
+def test_code_that_reads_the_environment_is_refused(tmp_path, refused, monkeypatch):
+    def train(model, loader, client):
+        model.bias.data += float(os.environ["STEP"])
+
+    monkeypatch.setenv("STEP", "1")
+    out = run(experiment(local=train), tmp_path / "run").path
+    monkeypatch.setenv("STEP", "2")
+    refused(lambda: run(experiment(local=train), out), "environ")
 
 
 def test_samples_that_cannot_be_compared_are_refused(tmp_path, refused):

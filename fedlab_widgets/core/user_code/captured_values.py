@@ -47,6 +47,7 @@ class Value(NamedTuple):
     digest: str
     variable: Variable   # that holds it
     unchecked: bool = False   # whether it could not be read in full
+    is_outside: bool = False   # whether it stands for what code reads from a file, the environment or the like
 
 
 def captured_values[K](specs: Mapping[K, Spec]) -> dict[K, dict[str, Value]]:
@@ -96,7 +97,7 @@ class _Reader(_Hasher):
             used = INDIRECT.intersection(_names(code, "LOAD_GLOBAL", "LOAD_ATTR"))
             used |= {"eval", "exec"}.intersection(_names(code, "LOAD_GLOBAL"))
             for text in (f"what {owner.__name__} reads with {name}" for name in sorted(used)):
-                self.found[text] = Value("", Variable((0, text), text, None), True)
+                self.found[text] = Value("", Variable((0, text), text, None), True, True)
             for name, value in _imported(code, owner.__globals__.get("__package__")):
                 yield Variable(("import", name), f"the import of {name} in {owner.__name__}", value, False)
 

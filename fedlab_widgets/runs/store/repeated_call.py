@@ -33,17 +33,17 @@ def refuse_other_run(runs: Sequence[StoredRun], experiments: Sequence[Experiment
     """Compare the runs in a folder with the experiments of a call, seed by seed.
 
     Returns:
-        What the user's code reads that cannot be compared, such as a file.
+        The variables that cannot be compared in full, such as an open log file.
 
     Raises:
-        BadInput: If the settings, the code or the data differ, or if the data cannot be compared.
+        BadInput: If the settings, the code or the data differ, or if data or what the code reads cannot be compared.
     """
     values = captured_values({0: experiments[0]})[0]
     for reason in _differences(runs, experiments, values):
         folder = runs[0].path.parent if len(runs) > 1 else runs[0].path
         raise BadInput(
-            f"{reason}. Runs are never overwritten: choose another folder for out, or open that run with "
-            f"fl.open_run({str(folder)!r})"
+            f"{reason}. Runs are never overwritten: choose another folder for out, or read or resume that run "
+            f"with fl.open_run({str(folder)!r})"
         )
     return [name.strip() for name, value in values.items() if value.unchecked]
 
@@ -67,8 +67,15 @@ def _differences(
         if reason := why_run_is_outdated(run):
             yield f"{run.path} cannot stand for this experiment: {reason}"
         yield from (f"in {run.path}, {change}" for change in changed_files(run.path, wanted))
+        # A variable has the most helpful name, and a fingerprint would differ for it too.
+        yield from _other_values(run, {name: value for name, value in values.items() if value.variable.key[0]})
         yield from _other_objects(run, wanted)
         yield from _other_values(run, values)
+    if outside := [name for name, value in values.items() if value.is_outside]:
+        yield (
+            f"{runs[0].path} may be another run, because {listed(outside[:3])} cannot be compared. Read such values "
+            "into variables before you call fl.run"
+        )
     if not experiments[0].task._has_full_fingerprint:
         yield (
             f"{runs[0].path} may be a run on other data, because the samples of this task differ each time that they "

@@ -170,7 +170,7 @@ def _unknown(folder: Path, values: Mapping[str, Value]) -> list[str]:
     record = _record(folder)
     found = [f"{name.strip()} (which training modifies)" for name in _differing(record, values)]
     found += [name.strip() for name, value in values.items() if value.unchecked]
-    found += [f"{each.description} (which was not recorded)" for _, each, _ in values.values()
+    found += [f"{each.description} (which was not recorded)" for _, each, *_ in values.values()
               if record.late and (not isinstance(each.value, CONSTANT) or each.key[0] == "import")]
     return [*dict.fromkeys(found)]
 
