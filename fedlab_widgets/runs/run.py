@@ -41,7 +41,6 @@ from .store.extension import extended, is_finished
 from .store.folder_lock import new_folder
 from .store.folder_name import folder_for
 from .store.private_folder import is_confidential
-from .store.repeated_call import record_values, refuse_other_run, with_objects_of
 from .store.run_folder import EVENTS, SPEC, RunFolder, holds_run
 from .store.shared_files import MANIFEST
 from .store.stored_run import StoredRun
@@ -910,6 +909,8 @@ def run(
         folders = _create_seed_folders(path, experiments, by, numbered=out is None)
         path = folders[0].path.parent
     if out is not None:
+        from .store.repeated_call import record_values  # a first run needs none of it
+
         record_values(folders, experiment)
     try:
         if seeds == 1:
@@ -938,6 +939,8 @@ def _how_to_continue(path: Path, experiment: Experiment, executor: Executor, is_
 
 def _continued(out: str | Path, experiments: list[Experiment], progress: bool | None, **how: Any) -> Run:
     """The run in `out` after its last round. Raises BadInput unless it is that of these seeds' experiments."""
+    from .store.repeated_call import record_values, refuse_other_run, with_objects_of
+
     found = open_run(out)
     runs = [found, *found.replicates]
     if unchecked := refuse_other_run(runs, experiments):

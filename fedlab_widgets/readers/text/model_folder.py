@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any, Literal
 
 from ...core.errors import BadInput
-from ..download_sources import retried
 
 Needs = Literal["config", "tokenizer", "image processor", "weights"]
 IMAGE_PROCESSOR = ("preprocessor_config.json", "processor_config.json")
@@ -149,6 +148,8 @@ def _has(folder: Path, needs: Needs) -> bool:
 def _downloaded(field: str, name: str, needs: Needs, cached: Path | None) -> Path:
     """Download the missing files, of the revision that is cached if one is."""
     from huggingface_hub import snapshot_download
+
+    from ..download_sources import retried  # other runs need none of it
 
     more = ["config.json", "generation_config.json", *TOKENIZER, *OPTIONAL, *(WEIGHTS if needs == "weights" else ())]
     more += (*IMAGE_PROCESSOR, *POOLING)
