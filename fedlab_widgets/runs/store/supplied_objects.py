@@ -70,7 +70,7 @@ def supplied(folder: RunFolder, experiment: Experiment, given: Mapping[str, Any]
     is_same_task = same_samples(given.get("task"), experiment.task)   # first, so that no other file is looked for
     check_unchanged(folder.path, experiment if "task" in used else experiment.net, strict is not False)
     waiting = {slot: list(value) if isinstance(value, (list, tuple)) and slot != "task" else [value]
-               for slot, value in given.items() if value is not None and not (slot == "task" and is_same_task)}
+               for slot, value in given.items() if value is not None}
 
     def restore(part: UserObject) -> UserObject:
         is_strict = part.slot != "net" if strict is None else strict
@@ -90,7 +90,8 @@ def supplied(folder: RunFolder, experiment: Experiment, given: Mapping[str, Any]
     for slot, values in waiting.items():
         recorded = getattr(experiment, slot)
         wanted = getattr(recorded, "sha256", recorded)
-        if any(getattr(value, "sha256", value) != wanted for value in values):
+        is_found = slot == "task" and is_same_task
+        if not is_found and any(getattr(value, "sha256", value) != wanted for value in values):
             raise BadInput(f"{slot} does not match this run, which used {getattr(recorded, 'title', recorded._title)}; "
                            "pass the original, or omit the argument")
     return experiment
