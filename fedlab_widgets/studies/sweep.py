@@ -19,6 +19,7 @@ from ..core.events import Event, Failed
 from ..core.notes import Note
 from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import custom_parts
+from ..core.user_code.user_errors import UserFrames
 from ..engine.execution.executors import Executor
 from ..experiments.experiment import Experiment
 from ..runs.notices import topic
@@ -194,7 +195,8 @@ def _trained(grid: Grid, runs: list[tuple[Names, int]], progress: bool | None, r
                 take(grid.folder(*next(iter(left.rounds))), wait=True)
     if errors:
         errors[0].add_note(f"{len(errors)} of the sweep's {len(runs)} runs failed; the others are saved in {grid.path}")
-        raise errors[0]
+        with UserFrames():
+            raise errors[0]
     return [*rows.values()]
 
 
