@@ -14,6 +14,7 @@ from .errors import DiskProblem
 from .tensor_file import LazyTensor, Stored, read_into, spans, stream
 
 HELD = 256 * 2**20   # bytes of rows that a table holds in memory; beyond them its rows live in a file
+BLOCK = 2**20        # bytes of consecutive rows that a checkpoint writes again if one of them has changed
 GPU_SHARE = 8        # on a CUDA GPU, the limit is its memory divided by this
 
 
@@ -77,6 +78,8 @@ class ClientTable:
         first = self._most if fill.device.type == "cpu" else 0
         self._held: Tensor | None = fill.new_empty(first, *fill.shape)
         self._file: SpillFile | None = None
+        self.block_size = max(1, BLOCK // self.width)   # in rows
+        self.saved_blocks: dict[int, str] = {}          # the files of those that have not changed since a checkpoint
 
     def gather(self, ids: Tensor) -> Tensor:
         """A copy of the state of the clients `ids` [C], shape [C, D]."""
@@ -97,6 +100,8 @@ class ClientTable:
         place = self.place[ids].long()
         new = place < 0
         place[new] = torch.arange(len(self.ids), len(self.ids) + int(new.sum()))
+        for block in (place // self.block_size).tolist() if self.saved_blocks else ():
+            self.saved_blocks.pop(block, None)
         self._write(place, rows)
         self.place[ids] = place.to(torch.int32)
         self.ids = torch.cat([self.ids, ids[new]])

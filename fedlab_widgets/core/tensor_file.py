@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import math
 import os
@@ -63,6 +64,16 @@ def bytes_of(tensor: Tensor) -> memoryview:
     """
     flat = tensor.reshape(())[None] if tensor.numel() == 1 else tensor.reshape(-1)   # one element may have any stride
     return memoryview(flat.view(torch.uint8).numpy())
+
+
+def digest(tensors: Mapping[str, Stored], note: str = "") -> str:
+    """A checksum of the tensors' names, shapes, types and values, and of a text about them."""
+    found = hashlib.blake2b(note.encode(), digest_size=16)
+    for name, t in sorted(tensors.items()):
+        found.update(f"{name}{tuple(t.shape)}{t.dtype}".encode())
+        for piece in stream(t):
+            found.update(piece)
+    return found.hexdigest()
 
 
 def pieces(tensors: Mapping[str, Stored], about: dict[str, str]) -> Iterator[bytes | memoryview]:

@@ -11,7 +11,7 @@ import tempfile
 import time
 import warnings
 from collections import deque
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -38,7 +38,9 @@ from ..experiments.experiment import Experiment
 from ..parts.task import array_store, arrays
 from .preparation import reopened
 from .session import record
+from .store import state_blocks
 from .store.external_files import check_unchanged
+from .store.folder_lock import writing_to
 from .store.placement import last_settings
 from .store.run_folder import BEST, EVENTS, INITIAL, SNAPSHOT, RunFolder
 from .store.run_writer import OutOfMemory
@@ -150,7 +152,7 @@ class Runs:
                         lock.enter_context(folder.writing())
                         active[worker] = job, folder, lock
                         check_unchanged(folder.path, job.base, strict=True)
-                        files = _files(folder, FILES, local=not cluster)
+                        files = _files(folder, [*_block_paths(state_blocks.names(folder.path)), *FILES], not cluster)
                         worker.begin(shipment, partial(begin, job, files, worker.device(device)), device)
                     for worker in pool.finished(active) if active else ():
                         job, folder, lock = active[worker]
@@ -159,8 +161,7 @@ class Runs:
                         events, files, output, ended = reply
                         if not ended:
                             worker.begin(shipment, _advance, device)
-                        for name, content in files.items():
-                            folder.write(name, _taken(content) if isinstance(content, Path) else [content])
+                        _write(folder, files)
                         pool.replay(output, shown)
                         for event in events:
                             self.on_event(job, event)
@@ -182,8 +183,25 @@ class Runs:
 
 def _files(folder: RunFolder, names: Sequence[str], local: bool) -> dict[str, bytes | Path]:
     """Their contents. A `local` process gets the path of a large file, because client state may not fit in memory."""
-    return {name: path if local and path.stat().st_size > PIECE else path.read_bytes()
+    return {name: path if local and (name not in FILES or path.stat().st_size > PIECE) else path.read_bytes()
             for name in names if (path := folder.path / name).is_file()}
+
+
+def _block_paths(names: Iterable[str]) -> list[str]:
+    return [f"{state_blocks.FOLDER}/{name}" for name in sorted(names)]
+
+
+def _write(folder: RunFolder, files: dict[str, bytes | Path]) -> None:
+    """Write what a worker has handed over: blocks of client state first, since its checkpoints list them."""
+    for name in sorted(files, key=FILES.__contains__):
+        content = _taken(given) if isinstance(given := files[name], Path) else [given]
+        if name in FILES:
+            folder.write(name, content)
+            continue
+        with writing_to(folder.path):
+            state_blocks.write(folder.path, Path(name).name, content)
+    if SNAPSHOT in files or BEST in files:
+        folder.delete_unused_blocks()
 
 
 def _taken(path: Path) -> Iterator[bytes]:
@@ -202,10 +220,12 @@ class _Scratch(RunFolder):
         super().__init__(Path(tempfile.mkdtemp(dir=inside.HERE.scratch)))
         self.files, self.output, self.turn = dict[str, bytes | Path](), inside.Output(), 0
         for name, content in files.items():
+            (self.path / name).parent.mkdir(exist_ok=True)
             if isinstance(content, Path):
                 shutil.copyfile(content, self.path / name)
             else:
                 (self.path / name).write_bytes(content)
+        self._released: set[str] = set()   # the blocks that the run's own folder has, or is about to get
 
     def keep(self, state: RunState, layout: Layout, name: str = SNAPSHOT, optional: bool = False,
              events: Sequence[Event] = ()) -> bool:
@@ -215,9 +235,11 @@ class _Scratch(RunFolder):
 
     def release(self, names: Sequence[str]) -> None:
         self.output += inside.verified()
+        blocks = self.blocks()
+        names, self._released = [*_block_paths(blocks - self._released), *names], blocks
         for name, content in _files(self, names, local=bool(inside.HERE.scratch)).items():
             if isinstance(content, Path):   # training continues while it is read
-                content = shutil.copyfile(content, Path(f"{self.path}.{self.turn}.{name}"))
+                content = shutil.copyfile(content, Path(f"{self.path}.{self.turn}.{Path(name).name}"))
             self.files[name] = content
 
     def handed_over(self) -> tuple[dict[str, bytes | Path], inside.Output]:

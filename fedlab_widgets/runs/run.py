@@ -777,6 +777,7 @@ def open_run(path: str | Path) -> Run:
     Besides `spec.json`, `events.jsonl` and the checkpoint `snapshot.safetensors`, its folder may hold:
 
     - `best.safetensors`: the best round's checkpoint, with `evaluate.keep_best` or `patience`.
+    - `clients/`: the checkpoints' client state, if one kind of it takes over 8 MB.
     - `initial.safetensors`: the initial trainable weights and buffers of your own module.
     - `data.safetensors`: with `keep_rows=True`, your samples.
     - `origin.json`: the relative and absolute paths of your data files, which are read again when they are needed.

@@ -11,7 +11,7 @@ import safetensors.torch
 import torch
 from torch import Tensor
 
-from ..client_table import ClientTable, SpillFile, held_bytes
+from ..client_table import BLOCK, ClientTable, SpillFile, held_bytes
 from ..data.device_copies import download, upload, wait_for
 from ..errors import BadInput
 from ..tensor_file import DTYPES, KINDS, LazyTensor, bytes_of, pieces
@@ -56,6 +56,9 @@ class BytesTable(ClientTable):
             else:
                 self._room += len(old)
             self._rows[i] = self._store(row[:HEADER + sum(_lengths(row))])
+        while self.block_size > 1 and self.block_size * rows.shape[1] > 2 * BLOCK:
+            self.block_size //= 2
+            self.saved_blocks.clear()
 
     def _store(self, row: Tensor) -> Tensor | range:
         if (size := len(row)) <= self._room:

@@ -1,7 +1,8 @@
 """The run folder: `spec.json`, `events.jsonl`, `snapshot.safetensors`, and what a resume elsewhere needs. No pickle.
 
 Every event is one line, written and handed to the operating system before the next round starts; a snapshot replaces
-the one before it in a single rename. So a process may die at any moment: at worst the last line is torn.
+the one before it in a single rename. So a process may die at any moment: at worst the last line is torn. Large
+client state lies beside the snapshot, in the files of `state_blocks`.
 
 A round with secret noise cannot be computed again. Its events are therefore part of its snapshot, whose rename commits
 both, and are appended to the log afterwards. Until then, readers take them from the snapshot.
@@ -11,7 +12,6 @@ A folder may come from someone else, so no write follows a link in it.
 
 from __future__ import annotations
 
-import hashlib
 import inspect
 import json
 import os
@@ -40,7 +40,7 @@ from ...experiments.experiment import SCHEMA, Experiment
 from ...parts.task import array_store, arrays
 from ...stored.earlier_custom_parts import custom_parts_of
 from ...stored.earlier_notes import with_notes
-from . import event_log, snapshot_index
+from . import event_log, snapshot_index, state_blocks
 from .about import About
 from .external_files import EXTERNAL, external_record
 from .folder_lock import ABOUT_WRITER, WRITER, locked, new_folder, writing_to
@@ -59,6 +59,7 @@ class RunFolder:
     def __init__(self, path: Path):
         self.path = Path(path).expanduser()
         self._writing = False
+        self._counted = 0, 0   # the bytes at the start of the log whose lines a checkpoint has counted, and those lines
 
     @classmethod
     def create(cls, path: Path, experiment: Experiment, by: str | None = None, numbered: bool = False,
@@ -100,14 +101,14 @@ class RunFolder:
             self.write(ORIGIN, [json.dumps(files, indent=2).encode()])
         if task.keep_rows:
             tensors = _tensors_of(task)
-            self.write_tensors(DATA, tensors, _digest(tensors), near)
+            self.write_tensors(DATA, tensors, tensor_file.digest(tensors), near)
 
     def keep_rows(self, task: object) -> None:
         """Add the samples to a run that lacks them, if the task asks for a copy. Raises BadInput and DiskProblem."""
         if isinstance(task, arrays.Arrays) and task.keep_rows and not (self.path / DATA).exists():
             tensors = _tensors_of(task)
             with self.writing():
-                self.write(DATA, tensor_file.pieces(tensors, {"digest": _digest(tensors)}))
+                self.write(DATA, tensor_file.pieces(tensors, {"digest": tensor_file.digest(tensors)}))
 
     def write_tensors(self, name: str, tensors: Mapping[str, Stored], digest: str, near: Path | None = None) -> None:
         """Create a file that other runs may have too, as `fill` describes. Raises DiskProblem."""
@@ -136,6 +137,7 @@ class RunFolder:
                 stack.enter_context(self._locked(WRITER))
                 self._writing = True
                 stack.callback(setattr, self, "_writing", False)
+                stack.callback(setattr, self, "_counted", (0, 0))
             if known is not None and len(known) != self._lines():
                 raise BadInput(f"{self.path} was continued by another process or cell in the meantime; open it again "
                                "with fl.open_run, then resume")
@@ -197,6 +199,9 @@ class RunFolder:
             with locked(self.path / WRITER):
                 for name in (*FILES, *(f"{name}.part" for name in FILES), ABOUT_WRITER):
                     (self.path / name).unlink(missing_ok=True)
+                state_blocks.delete_others(self.path, ())
+                with suppress(OSError):   # there is none, or it holds something else
+                    (self.path / state_blocks.FOLDER).rmdir()
             others = sorted(entry.name for entry in self.path.iterdir() if entry.name != GITIGNORE)
             if not others:   # what stays, such as figures, stays ignored
                 (self.path / GITIGNORE).unlink(missing_ok=True)
@@ -243,7 +248,7 @@ class RunFolder:
             return None   # `experiment` says what is wrong with the spec
         try:
             tensors, about = self._opened(DATA, tensor_file.read)
-            if about["digest"] != _digest(tensors):
+            if about["digest"] != tensor_file.digest(tensors):
                 raise ValueError("its checksum is wrong")
         except (SafetensorError, ValueError, KeyError, TypeError) as error:
             if isinstance(error, BadInput):
@@ -276,7 +281,8 @@ class RunFolder:
         """Finish what an interrupted writer left: cut a torn line, and append the committed events that are missing."""
         with self.writing(), writing_to(self.path):
             (self.path / f"{SNAPSHOT}.part").unlink(missing_ok=True)   # a round that was never committed
-            raw = self._log_file()
+            self.delete_unused_blocks()
+            raw, self._counted = self._log_file(), (0, 0)
             whole = event_log.complete_lines(raw)
             if not raw.startswith(whole):
                 self.write(EVENTS, [whole])
@@ -302,14 +308,9 @@ class RunFolder:
 
         Returns whether it was written: an `optional` one is skipped if another program holds the file open.
         """
-        tensors = {k: t.cpu() if isinstance(t, torch.Tensor) else t for k, t in flatten(state, lazy=True).items()}
-        written = event_log.complete_lines(self._log_file()).count(b"\n")   # a writer has repaired the log
-        about = {"schema": str(SCHEMA), "round": str(state.round), "time": repr(state.time), "trips": str(state.trips),
-                 "events": str(written), "digest": _digest(tensors), **snapshot_index.notes(tensors, layout)}
-        if events:
-            about["next events"] = b"".join(map(event_log.line_of, events)).decode()
         with writing_to(self.path):
             try:
+                tensors, about = self._checkpoint(state, layout, events)
                 with self._appending() as file:
                     settle(file)   # events before the state that follows from them
                 patiently(lambda: write_whole(self.path / name, tensor_file.pieces(tensors, about)),
@@ -318,7 +319,46 @@ class RunFolder:
                 if optional:
                     return False
                 raise
+            finally:
+                self.delete_unused_blocks()
         return True
+
+    def _checkpoint(self, state: RunState, layout: Layout,
+                    events: Sequence[Event]) -> tuple[dict[str, Stored], dict[str, str]]:
+        """Write the blocks of large tables, and return the tensors and notes of the checkpoint's own file."""
+        blocks = {f"{path}/rows": state_blocks.store(self.path, table) for path, table in _tables(state).items()
+                  if state_blocks.is_large(table)}
+        tensors = {k: t.cpu() if isinstance(t, torch.Tensor) else t for k, t in flatten(state, lazy=True).items()
+                   if k not in blocks}
+        about = {"schema": str(SCHEMA), "round": str(state.round), "time": repr(state.time), "trips": str(state.trips),
+                 "events": str(self._written_lines()), **snapshot_index.notes(tensors, layout)}
+        if blocks:
+            about["blocks"] = json.dumps(blocks)
+        about["digest"] = tensor_file.digest(tensors, about.get("blocks", ""))
+        if events:
+            about["next events"] = b"".join(map(event_log.line_of, events)).decode()
+        return tensors, about
+
+    def _written_lines(self) -> int:
+        """The lines of the log, which a writer has repaired and then only appends to."""
+        size, lines = self._counted if self._writing else (0, 0)
+        with suppress(FileNotFoundError), patiently(lambda: (self.path / EVENTS).open("rb")) as file:
+            file.seek(size)
+            lines += event_log.complete_lines(file.read()).count(b"\n")
+            self._counted = (file.tell(), lines) if self._writing else (0, 0)
+        return lines
+
+    def blocks(self) -> set[str]:
+        """The files of client state that the checkpoints list. Raises BadInput if one of those cannot be read."""
+        notes = [self._of_snapshot(lambda _, about: _blocks_in(about), name)
+                 for name in (SNAPSHOT, BEST) if (self.path / name).is_file()]
+        return {file for note in notes for listing in note.values() for file in listing["files"]}
+
+    def delete_unused_blocks(self) -> None:
+        """Free the client state of replaced checkpoints, and of those that were never committed."""
+        if (self.path / state_blocks.FOLDER).is_dir():
+            with suppress(BadInput):   # the user may yet restore that checkpoint from a copy
+                state_blocks.delete_others(self.path, self.blocks())
 
     def snapshot(self, blank: RunState, name: str = SNAPSHOT) -> RunState | None:
         """The kept state in the shape of `blank` (the state before the first round); None when there is none.
@@ -333,7 +373,9 @@ class RunFolder:
             if int(about["schema"]) > SCHEMA:
                 raise BadInput(f"{path} was written by a newer FedLab Widgets (version {about['schema']}; this one "
                                f"reads versions 1 to {SCHEMA}); update it")
-            if about["digest"] != _digest(tensors):
+            blocks = _blocks_in(about)   # which are checked when they are read
+            own = {path: tensor for path, tensor in tensors.items() if path not in blocks}
+            if about["digest"] != tensor_file.digest(own, about.get("blocks", "")):
                 raise ValueError("its checksum is wrong")
             if int(about["events"]) > self._lines():   # a resume would leave a gap in the record
                 raise ValueError(f"it follows {about['events']} events, and {self._lines()} of them are recorded")
@@ -405,8 +447,10 @@ class RunFolder:
         return self._opened(name, Path.read_bytes)
 
     def _with_tensors(self, name: str, how: Callable[..., Any]) -> Any:
-        with self._opened(name, lambda path: path.open("rb")) as file:
-            return how(*tensor_file.index(file))
+        with state_blocks.locked(self.path), self._opened(name, lambda path: path.open("rb")) as file:
+            tensors, about = tensor_file.index(file)
+            tensors |= {path: state_blocks.tensor(self.path, listing) for path, listing in _blocks_in(about).items()}
+            return how(dict(sorted(tensors.items())), about)
 
     def _opened(self, name: str, how: Callable):
         try:
@@ -431,13 +475,22 @@ def holds_run(folder: Path) -> bool:
 def flatten(state: RunState, lazy: bool = False) -> dict[str, Any]:
     """The tensors of a state by path; of tables only the rows ever touched, which are not loaded if `lazy`."""
     flat: dict[str, Any] = {"model": state.model}
-    tables = {"own": state.own} if state.own is not None else {}
     for place, memory in state.memory.items():
         flat |= {f"memory/{place}/shared/{name}": t for name, t in memory.shared.items()}
-        tables |= {f"memory/{place}/own/{name}": t for name, t in memory.own.items()}
-    for path, table in tables.items():
+    for path, table in _tables(state).items():
         flat |= {f"{path}/ids": table.ids, f"{path}/rows": table.stored() if lazy else table.touched}
     return flat
+
+
+def _tables(state: RunState) -> dict[str, ClientTable]:
+    tables = {"own": state.own} if state.own is not None else {}
+    for place, memory in state.memory.items():
+        tables |= {f"memory/{place}/own/{name}": table for name, table in memory.own.items()}
+    return tables
+
+
+def _blocks_in(about: dict[str, str]) -> dict[str, state_blocks.Listing]:
+    return dict(json.loads(about.get("blocks", "{}")))
 
 
 def unflatten(tensors: Mapping[str, Stored], about: dict[str, str], blank: RunState) -> RunState:
@@ -466,15 +519,6 @@ def unflatten(tensors: Mapping[str, Stored], about: dict[str, str], blank: RunSt
 
 def _tensors_of(task: arrays.Arrays) -> dict[str, torch.Tensor]:
     return {name: torch.from_numpy(values) for name, values in arrays.rows_of(task).items()}
-
-
-def _digest(tensors: Mapping[str, Stored]) -> str:
-    digest = hashlib.blake2b(digest_size=16)
-    for name, t in sorted(tensors.items()):
-        digest.update(f"{name}{tuple(t.shape)}{t.dtype}".encode())
-        for piece in tensor_file.stream(t):
-            digest.update(piece)
-    return digest.hexdigest()
 
 
 def _sources(experiment: Experiment) -> dict[str, str]:
