@@ -660,11 +660,11 @@ class Run(StoredRun, MemberHints):
         check_slots(objects)
         for run in (self, *self.replicates):
             folder = RunFolder(run.path)  # not run._folder: the lock belongs to one call
-            if is_finished(folder.events(), rounds):
+            if is_finished(folder.events(), rounds) and folder.has_checkpoint:
                 continue
             with folder.writing():
                 events = folder.events()
-                if is_finished(events, rounds):  # by the writer that has just left
+                if is_finished(events, rounds) and folder.has_checkpoint:  # by the writer that has just left
                     continue
                 recorded, experiment = run._to_resume(events, rounds, objects, strict)
                 plan, state, placed_executor = reopened(
@@ -954,11 +954,15 @@ def _continued(out: str | Path, experiments: list[Experiment], progress: bool | 
         each._folder.keep_rows(experiment.task)
     if not all(each.events for each in runs):
         record_values([each._folder for each in runs if not each.events], experiments[0])
-    unfinished = next((each for each in runs if not is_finished(each.events)), None)
+    unfinished = [each for each in runs if not (is_finished(each.events) and each._folder.has_checkpoint)]
     if progress is not False:
-        text = f"Resuming {unfinished.path}, which has {len(unfinished.rows)} rounds." if unfinished else ""
-        print(text or f"{out} has finished, so it is not trained again.", file=sys.stderr, flush=True)
+        lines = [f"Resuming {each.path} from round {_saved_rounds(each._folder) + 1}." for each in unfinished]
+        print("\n".join(lines) or f"{out} has finished, so it is not trained again.", file=sys.stderr, flush=True)
     return found.resume(progress=progress, **how)
+
+
+def _saved_rounds(folder: RunFolder) -> int:
+    return folder.checkpoint_round() if folder.has_checkpoint else 0
 
 
 def _create_seed_folders(path: Path, experiments: list[Experiment], by: str | None, numbered: bool) -> list[RunFolder]:

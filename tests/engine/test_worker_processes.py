@@ -652,8 +652,9 @@ sys.stdin.read()
 def test_a_script_needs_no_main_guard_and_leaves_no_process(tmp_path, killed):
     (tmp_path / "script.py").write_text(SCRIPT)
     with subprocess.Popen([sys.executable, "script.py"], cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                          text=True) as script:
+                          text=True, env=os.environ | {"TMPDIR": str(tmp_path)}) as script:
         assert script.stdout.readline() == "[0.5, 0.5]\n"
+        assert any(tmp_path.glob("fedlab-worker-*"))
         children = psutil.Process(script.pid).children()
         if killed:
             script.kill()
@@ -662,3 +663,4 @@ def test_a_script_needs_no_main_guard_and_leaves_no_process(tmp_path, killed):
         with suppress(psutil.NoSuchProcess):
             while child.status() != psutil.STATUS_ZOMBIE:
                 time.sleep(0.1)
+    assert not any(tmp_path.glob("fedlab-worker-*"))

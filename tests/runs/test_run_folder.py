@@ -81,7 +81,7 @@ def test_a_shortened_record_resumes_once_its_snapshot_is_deleted(facts, same_bit
     path = half / "events.jsonl"
     lines = path.read_bytes().split(b"\n")
     path.write_bytes(b"\n".join(lines[:2]) + b"\n")   # half of the remedy would leave a gap in the record
-    with pytest.raises(fl.BadInput, match=r"it follows 7 events, and 2 of them are recorded.; delete it"):
+    with pytest.raises(fl.BadInput, match=r"it follows 7 events, and 2 of them are recorded.; .* delete it"):
         resume(half, progress=False)
     (half / "snapshot.safetensors").unlink()
     assert resume(half, progress=False).status == "finished"
@@ -105,7 +105,7 @@ def flip(at):
 def test_a_damaged_snapshot(half, damage):
     path, record = half / "snapshot.safetensors", (half / "events.jsonl").read_bytes()
     path.write_bytes(damage(path.read_bytes()))
-    with pytest.raises(fl.BadInput, match=r"snapshot\.safetensors is damaged .*; delete it, and resuming will"):
+    with pytest.raises(fl.BadInput, match=r"snapshot\.safetensors is damaged .* delete it, and resuming will"):
         resume(half, progress=False)
     with pytest.raises(fl.BadInput, match="is damaged"):
         fl.open_run(half).model()
@@ -122,8 +122,15 @@ def test_the_snapshot_of_another_experiment(six_rounds, half, other):
             (half / "snapshot.safetensors").unlink()
             resume(half, progress=False)
         return
-    with pytest.raises(fl.BadInput, match="is damaged .*; delete it"):
+    with pytest.raises(fl.BadInput, match="is damaged .* delete it"):
         resume(half, progress=False)
+
+
+def test_a_finished_run_without_its_snapshot_is_computed_again(same_bits, whole, tmp_path):
+    copy = shutil.copytree(whole.path, tmp_path / "copy")
+    (copy / "snapshot.safetensors").unlink()
+    run = resume(copy, progress=False)
+    assert run.status == "finished" and len(run.history) == len(whole.history) and same_bits(copy, whole.path)
 
 
 def test_without_a_snapshot_rounds_are_computed_again_and_verified(facts, same_bits, half, whole, monkeypatch):

@@ -103,7 +103,7 @@ def test_a_reader_keeps_its_blocks_while_the_run_goes_on(tmp_path, monkeypatch):
 def test_a_damaged_block_is_named_and_nothing_is_deleted(tmp_path, monkeypatch, damage):
     use_blocks(monkeypatch, 1)
     run = fl.run(PLAIN.changed(rounds=2), tmp_path / "run", progress=False)
-    folder = run.path / state_blocks.FOLDER
+    folder, weights = run.path / state_blocks.FOLDER, run.model().state_dict()
     block = min(folder.iterdir())
     if damage == "missing":
         block.unlink()
@@ -114,7 +114,8 @@ def test_a_damaged_block_is_named_and_nothing_is_deleted(tmp_path, monkeypatch, 
     before = state_blocks.names(run.path)
     with pytest.raises((fl.BadInput, OSError), match="is a link" if damage == "link" else block.name):
         run.resume(rounds=3, progress=False)
-    assert state_blocks.names(run.path) == before and run.tensor("model").any()
+    assert state_blocks.names(run.path) == before
+    torch.testing.assert_close(fl.open_run(run.path).model().state_dict(), weights, rtol=0, atol=0)
 
 
 @pytest.mark.slow

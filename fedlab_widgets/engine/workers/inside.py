@@ -12,6 +12,7 @@ import io
 import logging
 import math
 import os
+import shutil
 import signal
 import sys
 import threading
@@ -66,7 +67,7 @@ def start_process(parent: int, scratch: str, environment: dict[str, str]) -> Non
     gc.freeze()   # looking for garbage among torch's modules is a fifth of the time that a worker takes to start
     gc.set_threshold(20_000)
     signal.signal(signal.SIGINT, signal.SIG_IGN)   # Ctrl-C reaches the whole process group; the parent handles it
-    threading.Thread(target=_exit_with, args=(parent,), daemon=True).start()
+    threading.Thread(target=_exit_with, args=(parent, scratch), daemon=True).start()
     HERE.scratch, HERE.environment = scratch, environment
     start()
 
@@ -164,10 +165,11 @@ def _audit(event: str, args: tuple) -> None:
         frame = frame.f_back
 
 
-def _exit_with(parent: int) -> None:
-    """A kernel that is killed cannot end its workers."""
+def _exit_with(parent: int, scratch: str) -> None:
+    """A kernel that is killed can neither end its workers nor delete their copies of its runs."""
     with suppress(psutil.Error):
         process = psutil.Process(parent)
         while process.is_running() and process.status() != psutil.STATUS_ZOMBIE:
             time.sleep(0.5)
+    shutil.rmtree(scratch, ignore_errors=True)
     os._exit(1)

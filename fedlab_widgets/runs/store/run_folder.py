@@ -17,7 +17,7 @@ import json
 import os
 import re
 import stat
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -273,8 +273,9 @@ class RunFolder:
         try:
             events = event_log.parse(raw)
         except ValueError as error:
-            raise BadInput(f"{self.path / EVENTS} is damaged in {error}; restore it from a copy, or delete that line, "
-                           f"those after it and {SNAPSHOT}: fedlab resume computes them again") from None
+            raise BadInput(f"{self.path / EVENTS} is damaged in {error}; restore it from a copy. If the run has no "
+                           f"secret noise, you can instead delete that line, those after it and {SNAPSHOT}: fedlab "
+                           "resume computes them again") from None
         return with_notes(events)
 
     def repair(self) -> None:
@@ -360,8 +361,10 @@ class RunFolder:
             with suppress(BadInput):   # the user may yet restore that checkpoint from a copy
                 state_blocks.delete_others(self.path, self.blocks())
 
-    def snapshot(self, blank: RunState, name: str = SNAPSHOT) -> RunState | None:
+    def snapshot(self, blank: RunState, name: str = SNAPSHOT, with_blocks: bool = True) -> RunState | None:
         """The kept state in the shape of `blank` (the state before the first round); None when there is none.
+
+        Without `with_blocks`, large tables of client state are not read, and stay empty.
 
         Raises BadInput when the file is damaged or newer.
         """
@@ -379,15 +382,16 @@ class RunFolder:
                 raise ValueError("its checksum is wrong")
             if int(about["events"]) > self._lines():   # a resume would leave a gap in the record
                 raise ValueError(f"it follows {about['events']} events, and {self._lines()} of them are recorded")
-            return unflatten(tensors, about, blank)
+            return unflatten(tensors, about, blank, skipped=() if with_blocks else blocks)
 
         try:
             return self._with_tensors(name, restore)
         except (ValueError, LookupError, TypeError, RecursionError) as error:
             if isinstance(error, BadInput):
                 raise
-            raise BadInput(f"{path} is damaged ({error}); delete it, and resuming will recompute the run from the "
-                           "start and check it against the recorded rounds") from None
+            raise BadInput(f"{path} is damaged ({error}); restore it from a copy. If the run has no secret noise, "
+                           "you can instead delete it, and resuming will recompute the run from the start and check "
+                           "it against the recorded rounds") from None
 
     def global_model(self, name: str = SNAPSHOT) -> tuple[torch.Tensor, dict[str, torch.Tensor]]:
         """The global model of a checkpoint; see `snapshot_index.global_model`. Raises BadInput."""
@@ -406,13 +410,23 @@ class RunFolder:
         """One tensor of the snapshot, without the rest; see `snapshot_index.read_one`. Raises BadInput."""
         return self._of_snapshot(lambda *file: snapshot_index.read_one(*file, name, client), checkpoint)
 
+    @property
+    def has_checkpoint(self) -> bool:
+        return (self.path / SNAPSHOT).is_file()
+
     def checkpoint_round(self, name: str = SNAPSHOT) -> int:
         """The round after which a checkpoint was written. Raises BadInput."""
         return self._of_snapshot(lambda _, about: int(about["round"]), name)
 
+    def lack_of(self, checkpoint: str) -> BadInput:
+        """The error for a checkpoint that is not there."""
+        if checkpoint != SNAPSHOT and self.has_checkpoint:
+            return BadInput(f"{self.path} has no {checkpoint}; restore it from a copy, or pass best=False")
+        return BadInput(f"{self.path} has no checkpoint yet; resume the run first")
+
     def _of_snapshot(self, how: Callable[..., Any], name: str = SNAPSHOT) -> Any:
         if not (self.path / name).is_file():
-            raise BadInput(f"{self.path} has no checkpoint yet; resume the run first")
+            raise self.lack_of(name)
         try:
             return self._with_tensors(name, how)
         except BadInput:
@@ -493,8 +507,12 @@ def _blocks_in(about: dict[str, str]) -> dict[str, state_blocks.Listing]:
     return dict(json.loads(about.get("blocks", "{}")))
 
 
-def unflatten(tensors: Mapping[str, Stored], about: dict[str, str], blank: RunState) -> RunState:
-    """The inverse of `flatten`, a copy on the device of `blank`. Raises ValueError when names or shapes differ."""
+def unflatten(tensors: Mapping[str, Stored], about: dict[str, str], blank: RunState,
+              skipped: Collection[str] = ()) -> RunState:
+    """The inverse of `flatten`, a copy on the device of `blank`. Raises ValueError when names or shapes differ.
+
+    The tables whose rows are `skipped` stay empty.
+    """
     def checked(path: str, like: torch.Tensor, shape: torch.Size | tuple[int, ...]) -> Stored:
         if path not in tensors or tensors[path].shape != shape or tensors[path].dtype != like.dtype:
             raise ValueError(f"{path} is missing or its shape does not match the experiment in {SPEC}")
@@ -506,6 +524,8 @@ def unflatten(tensors: Mapping[str, Stored], about: dict[str, str], blank: RunSt
 
     def table(path: str, like: ClientTable) -> ClientTable:
         ids, rows = tensor(f"{path}/ids", like.ids[:0]), f"{path}/rows"
+        if rows in skipped:
+            return like.blank()
         each = tensors[rows].shape[-1:] if isinstance(like, BytesTable) else like.fill.shape
         return like.restored(ids, checked(rows, like.fill, (len(ids), *each)))
 

@@ -14,7 +14,7 @@ from ...core.user_code.user_errors import location, user_traceback
 from ...engine.completed import Completed
 from ...engine.execution.executors import PlaceLost
 from ...engine.metrics.early_stopping import Monitor
-from .run_folder import BEST, SNAPSHOT, RunFolder
+from .run_folder import BEST, RunFolder
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
@@ -156,7 +156,7 @@ class RunWriter:
     def _last_round(self) -> int:
         """That of the latest state that could be saved. An interruption may have come in the middle of a commit."""
         self._folder.repair()
-        is_committed = self._plan.world.has_secret_noise and (self._folder.path / SNAPSHOT).is_file()
+        is_committed = self._plan.world.has_secret_noise and self._folder.has_checkpoint
         return self._folder.checkpoint_round() if is_committed else self._round
 
     def _checkpoint_if_due(self, state: RunState) -> Iterator[Checkpointed]:

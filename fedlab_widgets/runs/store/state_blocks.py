@@ -21,13 +21,13 @@ from torch import Tensor
 
 from ...core import tensor_file
 from ...core.client_table import ClientTable
+from ...core.errors import BadInput
 from ...core.files import patiently, write_whole
 from ...core.tensor_file import DTYPES, KINDS, LazyTensor
 
 FOLDER = "clients"
 SMALL = 2**23  # bytes of a table that stays in the checkpoint's own file
 NAME = re.compile(r"[0-9a-f]{32}\.safetensors(\.part)?")
-RESTORE = "first try to restore that from a copy"
 Listing = dict[str, Any]  # of one table: its shape and dtype, the clients in a block, and each block's file
 
 
@@ -90,7 +90,7 @@ def locked(run: Path, exclusive: bool = False) -> Iterator[None]:
 
 
 def tensor(run: Path, listing: Mapping[str, Any]) -> LazyTensor:
-    """The rows of a table. Reading them raises ValueError if a block is missing or damaged."""
+    """The rows of a table. Reading them raises BadInput if a block is missing or damaged."""
     shape, size, files = torch.Size(listing["shape"]), listing["block_size"], listing["files"]
 
     @lru_cache(maxsize=1)
@@ -112,8 +112,11 @@ def _verified(run: Path, name: str) -> Tensor:
     try:
         with patiently(lambda: (run / FOLDER / name).open("rb")) as file:
             rows = tensor_file.loaded(tensor_file.index(file)[0]["rows"])
-    except OSError as error:
-        raise ValueError(f"its file {FOLDER}/{name} cannot be read: {error.strerror}; {RESTORE}") from None
-    if not name.startswith(tensor_file.digest({"rows": rows})):
-        raise ValueError(f"the checksum of its file {FOLDER}/{name} is wrong; {RESTORE}")
+        if not name.startswith(tensor_file.digest({"rows": rows})):
+            raise ValueError("its checksum is wrong")
+    except (OSError, ValueError, LookupError, TypeError) as error:
+        raise BadInput(
+            f"the client state in {run / FOLDER / name} cannot be read ({getattr(error, 'strerror', error)}); restore "
+            f"the folder {FOLDER} from a copy. The global model does not need it"
+        ) from None
     return rows

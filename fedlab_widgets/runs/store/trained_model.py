@@ -35,7 +35,8 @@ from .placement import last_settings
 from .run_folder import SNAPSHOT, RunFolder
 
 
-def restored(folder: RunFolder, e: Experiment, checkpoint: str = SNAPSHOT) -> tuple[Plan, RunState]:
+def restored(folder: RunFolder, e: Experiment, checkpoint: str = SNAPSHOT,
+             with_blocks: bool = True) -> tuple[Plan, RunState]:
     """A run's plan and its state in the file `checkpoint`, on the CPU. Call it, and use them, inside `cpu_only`."""
     e, events = with_recorded_revisions(folder.path, e), []
     with suppress(BadInput):   # the revision decides which state there is, but a damaged event log need not matter
@@ -46,9 +47,9 @@ def restored(folder: RunFolder, e: Experiment, checkpoint: str = SNAPSHOT) -> tu
         from ...stored.earlier_runs import earlier_blank
 
         blank = earlier_blank(blank, revision)
-    state = folder.snapshot(blank, checkpoint)
+    state = folder.snapshot(blank, checkpoint, with_blocks)
     if state is None:
-        raise BadInput(f"{folder.path} has no checkpoint yet; resume the run first")
+        raise folder.lack_of(checkpoint)
     return in_round(plan, state.round), state
 
 
@@ -66,8 +67,9 @@ def trained_model(folder: RunFolder, e: Experiment, client: int | None, checkpoi
     is_costly = isinstance(e.net, TorchModule) or e.net.cached_backbone is not None
     if client is None and is_costly and isinstance(e.task, Supervised) and not (e.own_models or needs_warming):
         return _without_data(folder, e, checkpoint)
+    needs_client_state = client is not None or _is_pooled(e) or not _has_one_model(e)
     with cpu_only(events):
-        return _with_data(*restored(folder, e, checkpoint), client)
+        return _with_data(*restored(folder, e, checkpoint, needs_client_state), client)
 
 
 def with_target_units(model: nn.Module, e: Experiment, events: Sequence[Event]) -> nn.Module:
