@@ -11,7 +11,6 @@ import torch
 
 from ..core import client_table
 from ..core.accounting.accountant import relation_text
-from ..core.data.device_copies import wait_for
 from ..core.errors import BadInput
 from ..core.spec.guarantee import SEEDED
 from ..core.spec.part import parts_in
@@ -27,7 +26,7 @@ from .backends import backend_for
 from .build_world import world_on
 from .client_side import train_chunk
 from .communication import transfers
-from .execution import hardware, memory_check
+from .execution import memory_check
 from .execution.executors import Executor, fitting
 from .metrics.evaluation import measure, readings, slow_readings
 from .metrics.personalised_tests import tests_always
@@ -138,8 +137,6 @@ def forecast(e: Experiment, device: str | None = None) -> Forecast:
                 seconds = e.rounds * training + _reading(plan, state)
         except FloatingPointError as end:   # the run would end so in its first round
             raise BadInput(str(end) or divergence_message(e, 1)) from None
-        finally:
-            hardware.release(world.device)
     sizes, exact = expected_bytes(plan, state)
     stops_early = e.evaluate.patience is not None or e.evaluate.target is not None
     exact = exact and not stops_early and not _depends_on_user_code(plan)
@@ -213,7 +210,8 @@ def _training(plan: Plan, state: RunState, executor: Executor, reports: float) -
 
 def _now(world: World) -> float:
     """The time, once a GPU has done what it was asked for."""
-    wait_for(world.device)
+    if world.device.type == "cuda":
+        torch.cuda.synchronize(world.device)
     return time.perf_counter()
 
 

@@ -25,7 +25,7 @@ METHODS = {
     "scaffold": {"local": fl.SGD(batch=16, correct=(fl.ControlVariate(),)), "aggregate": UNIFORM},
     "kept-flipped": {"distribute": fl.LocalLayers(layers=("1.*",)), "attack": fl.LabelFlip(malicious=0.3)},
     "adam-liars": {"server": fl.Adaptive(), "attack": fl.SignFlip(malicious=(0, 3))},
-    "private": {"privatise": fl.CentralDP(clip=0.5, noise_multiplier=1.0, secret_noise=False),
+    "private": {"privatise": fl.CentralDP(clip=0.5, noise_multiplier=1.0),
                 "schedule": fl.Synchronous(sampler=fl.PoissonSampler(q=0.5)),
                 "aggregate": fl.Mean(weights="uniform", denominator="expected")},
 }
@@ -123,6 +123,5 @@ def test_a_gpu_that_is_not_there_is_refused():
         fl.stream(experiment(), device="cuda:99")
 
 
-def test_auto_picks_the_gpu_unless_the_run_is_small():
-    large = fl.Experiment(task=fl.MNIST(), net=fl.CNN())
-    assert [next(fl.stream(e)).settings["device"] for e in (large, experiment())] == [CUDA, "cpu"]
+def test_auto_picks_the_gpu():
+    assert next(fl.stream(experiment())).settings["device"] == CUDA
