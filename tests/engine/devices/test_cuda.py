@@ -25,7 +25,7 @@ METHODS = {
     "scaffold": {"local": fl.SGD(batch=16, correct=(fl.ControlVariate(),)), "aggregate": UNIFORM},
     "kept-flipped": {"distribute": fl.LocalLayers(layers=("1.*",)), "attack": fl.LabelFlip(malicious=0.3)},
     "adam-liars": {"server": fl.Adaptive(), "attack": fl.SignFlip(malicious=(0, 3))},
-    "private": {"privatise": fl.CentralDP(clip=0.5, noise_multiplier=1.0),
+    "private": {"privatise": fl.CentralDP(clip=0.5, noise_multiplier=1.0, secret_noise=False),
                 "schedule": fl.Synchronous(sampler=fl.PoissonSampler(q=0.5)),
                 "aggregate": fl.Mean(weights="uniform", denominator="expected")},
 }
