@@ -14,7 +14,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.user_code import user_objects
 from fedlab_widgets.experiments.supplied import is_supplied
-from fedlab_widgets.runs.store import stored_run
+from fedlab_widgets.runs.store import trained_model
 from fedlab_widgets.stored.migration import migrated
 from fedlab_widgets.widgets.state import session as lab_session
 
@@ -63,7 +63,7 @@ def records(folder):
 
 @pytest.mark.parametrize("name", [*RUNS, *REPLICATED, *SWEEPS])
 def test_every_run_opens_as_it_was(script, name, monkeypatch):
-    monkeypatch.setattr(stored_run, "with_target_units", lambda model, *_: model)  # the archives hold raw weights
+    monkeypatch.setattr(trained_model, "with_target_units", lambda model, *_: model)  # the archives hold raw weights
     for folder, then in reported_runs():
         now = script["said"](folder)
         assert now["status"] == then["status"]

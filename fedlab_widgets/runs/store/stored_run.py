@@ -52,7 +52,6 @@ from .placement import last_settings
 from .run_folder import BEST, SNAPSHOT, SPEC, RunFolder
 from .supplied_objects import supplied
 from .tables import add_privacy, add_validation_results, client_table, history_rows, with_standard_columns
-from .trained_model import trained_model, with_target_units
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -342,6 +341,8 @@ class StoredRun:
             BadInput: If there is no such model or checkpoint, or an object is missing or does not match.
         """
         model = self._model_as_trained(client, best=best, strict=strict, **objects)
+        from .trained_model import with_target_units  # a run that is only trained does not need it
+
         model = with_target_units(model, self.experiment, self._intact_events())
         TRAINED_ON[model] = dict(self.experiment.task).get("sha256", "")
         return model
@@ -352,6 +353,8 @@ class StoredRun:
         """`model`, except that a regression's outputs are standardised if its targets were."""
         experiment = supplied(self._folder, self.experiment, objects, strict, used=("net",))
         checkpoint = self._checkpoint(best)
+        from .trained_model import trained_model  # a run that is only trained does not need it
+
         model = trained_model(self._folder, experiment, self._client_id(client), checkpoint, self._intact_events())
         self._note_model_code(experiment, strict)
         self._holding(experiment)
