@@ -53,8 +53,7 @@ def from_hub(repository: str, files: Sequence[str], progress: Progress, force: b
     """Local paths of files of a dataset repository. Those in huggingface_hub's cache need no connection."""
     import huggingface_hub as hub
 
-    cached = {name: path for name in files if not force
-              and isinstance(path := hub.try_to_load_from_cache(repository, name, repo_type="dataset"), str)}
+    cached = {} if force else _cached_files(repository, files)
     missing = [name for name in files if name not in cached]
     urls = [hub.hf_hub_url(repository, name, repo_type="dataset") for name in missing]
     about = _in_background(lambda: [retried(partial(hub.get_hf_file_metadata, url)) for url in urls],
@@ -64,6 +63,14 @@ def from_hub(repository: str, files: Sequence[str], progress: Progress, force: b
         cached[name] = _hub_file(repository, name, file, force, done, total, progress)
         done += file.size or 0
     return [Path(cached[name]) for name in files]
+
+
+def _cached_files(repository: str, files: Sequence[str]) -> dict[str, str]:
+    """The paths of those files that huggingface_hub's cache has, by name."""
+    import huggingface_hub as hub
+
+    found = {name: hub.try_to_load_from_cache(repository, name, repo_type="dataset") for name in files}
+    return {name: path for name, path in found.items() if isinstance(path, str)}
 
 
 def _hub_file(repository: str, name: str, about: Any, force: bool, before: int, total: int, progress: Progress) -> str:

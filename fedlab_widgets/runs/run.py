@@ -902,17 +902,7 @@ def run(
         return _continued(out, experiments, progress, stop=stop, on_round=on_round, **placement)
     plan, placed_executor = ready(experiment, executor, device, workers, chunk)
     refuse_ineffective(plan)
-    path = folder_for(experiment, out)
-    if seeds == 1:
-        folders = [RunFolder.create(path, experiment, by, numbered=out is None)]
-        path = folders[0].path
-    else:
-        folders = _create_seed_folders(path, experiments, by, numbered=out is None)
-        path = folders[0].path.parent
-    if out is not None:
-        from .store.repeated_call import record_values  # a first run needs none of it
-
-        record_values(folders, experiment)
+    path, folders = _new_folders(experiments, out, by)
     try:
         if seeds == 1:
             run_to_end(folders[0], plan, begin(plan), placed_executor, stop, progress, [], on_round)
@@ -928,6 +918,23 @@ def run(
     other_seeds = zip(folders[1:], experiments[1:], strict=True)
     replicates = [Run(folder.path)._holding(settings) for folder, settings in other_seeds]
     return Run(folders[0].path, replicates)._holding(experiment)
+
+
+def _new_folders(experiments: list[Experiment], out: str | Path | None, by: str | None) -> tuple[Path, list[RunFolder]]:
+    """Create a run's folder. Returns it with the folder of each seed, which is the same if there is only one."""
+    first = experiments[0]
+    path = folder_for(first, out)
+    if len(experiments) == 1:
+        folders = [RunFolder.create(path, first, by, numbered=out is None)]
+        path = folders[0].path
+    else:
+        folders = _create_seed_folders(path, experiments, by, numbered=out is None)
+        path = folders[0].path.parent
+    if out is not None:
+        from .store.repeated_call import record_values  # a first run needs none of it
+
+        record_values(folders, first)
+    return path, folders
 
 
 def _how_to_continue(path: Path, experiment: Experiment, executor: Executor, is_named: bool) -> str:
@@ -954,15 +961,21 @@ def _continued(out: str | Path, experiments: list[Experiment], progress: bool | 
         each._folder.keep_rows(experiment.task)
     if not all(each.events for each in runs):
         record_values([each._folder for each in runs if not each.events], experiments[0])
-    unfinished = [each for each in runs if not (is_finished(each.events) and each._folder.has_checkpoint)]
     if progress is not False:
-        lines = [f"Resuming {each.path} from round {_saved_rounds(each._folder) + 1}." for each in unfinished]
-        print("\n".join(lines) or f"{out} has finished, so it is not trained again.", file=sys.stderr, flush=True)
+        _announce(out, runs)
     return found.resume(progress=progress, **how)
 
 
-def _saved_rounds(folder: RunFolder) -> int:
-    return folder.checkpoint_round() if folder.has_checkpoint else 0
+def _announce(out: str | Path, runs: list[Run]) -> None:
+    """Say from which round each seed is resumed, or that all have finished."""
+    lines = []
+    for each in runs:
+        folder = each._folder
+        if not folder.has_checkpoint:
+            lines.append(f"Resuming {each.path} from round 1.")
+        elif not is_finished(each.events):
+            lines.append(f"Resuming {each.path} from round {folder.checkpoint_round() + 1}.")
+    print("\n".join(lines) or f"{out} has finished, so it is not trained again.", file=sys.stderr, flush=True)
 
 
 def _create_seed_folders(path: Path, experiments: list[Experiment], by: str | None, numbered: bool) -> list[RunFolder]:

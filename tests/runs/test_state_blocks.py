@@ -10,7 +10,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core import client_table
 from fedlab_widgets.core.user_code import client_state
 from fedlab_widgets.runs.store import state_blocks
-from fedlab_widgets.runs.store.run_folder import BEST, SNAPSHOT, RunFolder
+from fedlab_widgets.runs.store.run_folder import BEST, EVENTS, SNAPSHOT, RunFolder
 
 from .test_commit import assert_resumes, at_each_write
 
@@ -116,6 +116,16 @@ def test_a_damaged_block_is_named_and_nothing_is_deleted(tmp_path, monkeypatch, 
         run.resume(rounds=3, progress=False)
     assert state_blocks.names(run.path) == before
     torch.testing.assert_close(fl.open_run(run.path).model().state_dict(), weights, rtol=0, atol=0)
+
+
+@pytest.mark.parametrize("e, is_recomputable", [(PLAIN, True), (PRIVATE, False)], ids=["plain", "secret noise"])
+@pytest.mark.parametrize("name", [SNAPSHOT, EVENTS])
+def test_deleting_a_checkpoint_is_advised_only_if_it_can_be_recomputed(tmp_path, e, is_recomputable, name):
+    run = fl.run(e, tmp_path / "run", progress=False, stop=iter([False] * 6 + [True] * 99).__next__)
+    (run.path / name).write_bytes(b"x" + (run.path / name).read_bytes()[1:])
+    with pytest.raises(fl.BadInput, match="is damaged") as refusal:
+        fl.open_run(run.path).resume(progress=False)
+    assert ("delete" in str(refusal.value)) == is_recomputable
 
 
 @pytest.mark.slow

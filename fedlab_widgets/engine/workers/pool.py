@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 import os
 import sys
-import tempfile
 import threading
 import time
 import warnings
@@ -45,9 +44,11 @@ class Worker:
     def _open(self) -> None:
         from joblib.externals.loky import ProcessPoolExecutor
 
+        from .scratch import Scratch
+
         environment = ONE_CORE | ({} if self.card is None else {"CUDA_VISIBLE_DEVICES": self.card})
         environment["PYTHONHASHSEED"] = os.environ.get("PYTHONHASHSEED") or "0"   # one worker then stands for all
-        self._scratch = tempfile.TemporaryDirectory(prefix="fedlab-worker-", ignore_cleanup_errors=True)
+        self._scratch = Scratch()
         self._process = ProcessPoolExecutor(1, timeout=IDLE, env=environment, initializer=inside.start_process,
                                             initargs=(os.getpid(), self._scratch.name, environment))
 

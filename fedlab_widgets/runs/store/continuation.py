@@ -50,7 +50,7 @@ def refuse_repeated_round(folder: Path, e: Experiment, known: Sequence[Event], c
     Versions before 0.11 recorded a round before they saved it, and a checkpoint may have been deleted.
     """
     last = max((event.round for event in known if isinstance(event, (RoundEnded, Shown))), default=0)
-    if last > checkpoint and _draws_secret_noise(e):
+    if last > checkpoint and draws_secret_noise(e):
         raise BadInput(
             f"{folder} cannot continue: round {last} has no checkpoint, and repeating it with new secret noise would "
             f"spend its budget twice. {NEW_RUN}; in a sweep, delete this folder and repeat the call"
@@ -75,7 +75,7 @@ def _reasons(e: Experiment | None, start: Started, known: Sequence[Event]) -> It
 
     yield from budget_problems(e)
     record = PrivacyRecord(e, known)
-    has_changed = _draws_secret_noise(e) and not record.has_secret_noise
+    has_changed = draws_secret_noise(e) and not record.has_secret_noise
     if has_changed and any(guarantee.spent and guarantee.seeded for guarantee in record.guarantees()):
         yield "it began with seeded noise, which is no longer the default on your data"
 
@@ -96,5 +96,5 @@ def _limits_prices(e: Experiment) -> bool:
     return any(isinstance(part, ParityPrices) and part._limits_means and part not in released for part in e.fairness)
 
 
-def _draws_secret_noise(e: Experiment) -> bool:
+def draws_secret_noise(e: Experiment) -> bool:
     return e._has_secret_noise and not e.task.at_sites  # a site repeats its stored replies, which costs no privacy

@@ -52,11 +52,7 @@ def located_call(task: arrays.Arrays, folder: Path) -> str:
 
 def _reread(task: arrays.Arrays, folder: Path) -> None:
     """Call the task's reader, if it needs only files. Raises BadInput unless that gives the same samples."""
-    candidates = _candidates(task, folder)
-    found = {place: [*filter(os.path.exists, paths)] for place, paths in candidates.items()}
-    if missing := [shown(candidates[place][0]) for place, paths in found.items() if not paths]:
-        fix = f"call {located_call(task, folder)} first, with the path of the same rows in place of ..."
-        raise arrays.NotLoaded.of(task, fix, f", because nothing is at {listed(missing[:3])}")
+    found = _existing_files(task, folder)
     problems = []
     for choice in range(max(map(len, found.values()), default=0)):
         paths = {place: each[min(choice, len(each) - 1)] for place, each in found.items()}
@@ -79,6 +75,16 @@ def _reread(task: arrays.Arrays, folder: Path) -> None:
         raise arrays.NotLoaded.of(task, f"call {located_call(task, folder)} first")
     fix = advice("data", f"call {located_call(task, folder)} on a copy of it first")
     raise BadInput(f"task = {task.title!r}: {problems[0]}; restore the original, or {fix}")
+
+
+def _existing_files(task: arrays.Arrays, folder: Path) -> dict[Place, list[Path]]:
+    """The candidates for each file that exist. Raises NotLoaded if a file has none."""
+    candidates = _candidates(task, folder)
+    found = {place: [*filter(os.path.exists, paths)] for place, paths in candidates.items()}
+    if missing := [shown(candidates[place][0]) for place, paths in found.items() if not paths]:
+        fix = f"call {located_call(task, folder)} first, with the path of the same rows in place of ..."
+        raise arrays.NotLoaded.of(task, fix, f", because nothing is at {listed(missing[:3])}")
+    return found
 
 
 def _candidates(task: arrays.Arrays, folder: Path) -> dict[Place, list[Path]]:

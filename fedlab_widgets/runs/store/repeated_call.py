@@ -60,17 +60,7 @@ def _differences(
     if len(runs) != len(experiments):
         yield f"{runs[0].path} is a run with seeds = {len(runs)}, not {len(experiments)}"
     for run, experiment in zip(runs, experiments, strict=True):
-        wanted = _as_extended(experiment, run)
-        wanted = wanted.model_copy(update={"task": named_like(wanted.task, run.experiment.task)})
-        if reason := why_other_experiment(run, wanted):
-            yield reason
-        if reason := why_run_is_outdated(run):
-            yield f"{run.path} cannot stand for this experiment: {reason}"
-        yield from (f"in {run.path}, {change}" for change in changed_files(run.path, wanted))
-        # A variable has the most helpful name, and a fingerprint would differ for it too.
-        yield from _other_values(run, {name: value for name, value in values.items() if value.variable.key[0]})
-        yield from _other_objects(run, wanted)
-        yield from _other_values(run, values)
+        yield from _differences_of_seed(run, experiment, values)
     if outside := [name for name, value in values.items() if value.is_outside]:
         yield (
             f"{runs[0].path} may be another run, because {listed(outside[:3])} cannot be compared. Read such values "
@@ -81,6 +71,20 @@ def _differences(
             f"{runs[0].path} may be a run on other data, because the samples of this task differ each time that they "
             "are read. Draw their random numbers from torch, NumPy or random without a generator of your own"
         )
+
+
+def _differences_of_seed(run: StoredRun, experiment: Experiment, values: dict[str, Value]) -> Iterator[str]:
+    wanted = _as_extended(experiment, run)
+    wanted = wanted.model_copy(update={"task": named_like(wanted.task, run.experiment.task)})
+    if reason := why_other_experiment(run, wanted):
+        yield reason
+    if reason := why_run_is_outdated(run):
+        yield f"{run.path} cannot stand for this experiment: {reason}"
+    yield from (f"in {run.path}, {change}" for change in changed_files(run.path, wanted))
+    # A variable has the most helpful name, and a fingerprint would differ for it too.
+    yield from _other_values(run, {name: value for name, value in values.items() if value.variable.key[0]})
+    yield from _other_objects(run, wanted)
+    yield from _other_values(run, values)
 
 
 def _as_extended(experiment: Experiment, run: StoredRun) -> Experiment:

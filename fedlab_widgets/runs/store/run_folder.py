@@ -273,9 +273,8 @@ class RunFolder:
         try:
             events = event_log.parse(raw)
         except ValueError as error:
-            raise BadInput(f"{self.path / EVENTS} is damaged in {error}; restore it from a copy. If the run has no "
-                           f"secret noise, you can instead delete that line, those after it and {SNAPSHOT}: fedlab "
-                           "resume computes them again") from None
+            fix = self._fix(f"delete that line, those after it and {SNAPSHOT}: fedlab resume computes them again")
+            raise BadInput(f"{self.path / EVENTS} is damaged in {error}; {fix}") from None
         return with_notes(events)
 
     def repair(self) -> None:
@@ -389,9 +388,18 @@ class RunFolder:
         except (ValueError, LookupError, TypeError, RecursionError) as error:
             if isinstance(error, BadInput):
                 raise
-            raise BadInput(f"{path} is damaged ({error}); restore it from a copy. If the run has no secret noise, "
-                           "you can instead delete it, and resuming will recompute the run from the start and check "
-                           "it against the recorded rounds") from None
+            fix = self._fix("delete it, and resuming will recompute the run from the start and check it against the "
+                            "recorded rounds")
+            raise BadInput(f"{path} is damaged ({error}); {fix}") from None
+
+    def _fix(self, recomputing: str) -> str:
+        """The advice for a damaged file. It includes `recomputing` only if the run is known to allow that."""
+        from .continuation import draws_secret_noise  # which imports this module
+
+        with suppress(BadInput):
+            if not draws_secret_noise(self.experiment()):
+                return f"restore it from a copy, or {recomputing}"
+        return "restore it from a copy"
 
     def global_model(self, name: str = SNAPSHOT) -> tuple[torch.Tensor, dict[str, torch.Tensor]]:
         """The global model of a checkpoint; see `snapshot_index.global_model`. Raises BadInput."""
@@ -526,8 +534,7 @@ def unflatten(tensors: Mapping[str, Stored], about: dict[str, str], blank: RunSt
         ids, rows = tensor(f"{path}/ids", like.ids[:0]), f"{path}/rows"
         if rows in skipped:
             return like.blank()
-        each = tensors[rows].shape[-1:] if isinstance(like, BytesTable) else like.fill.shape
-        return like.restored(ids, checked(rows, like.fill, (len(ids), *each)))
+        return like.restored(ids, checked(rows, like.fill, (len(ids), *_row_shape(like, tensors[rows]))))
 
     memory = {place: PartState({n: table(f"memory/{place}/own/{n}", t) for n, t in m.own.items()},
                             {n: tensor(f"memory/{place}/shared/{n}", t) for n, t in m.shared.items()})
@@ -535,6 +542,11 @@ def unflatten(tensors: Mapping[str, Stored], about: dict[str, str], blank: RunSt
     own = None if blank.own is None else table("own", blank.own)
     return RunState(tensor("model", blank.model), own, memory, int(about["round"]),
                  float(about["time"]), int(about["trips"]))
+
+
+def _row_shape(table: ClientTable, stored: Stored) -> tuple[int, ...]:
+    """The shape that one client's stored state must have. Byte strings may have any length."""
+    return stored.shape[-1:] if isinstance(table, BytesTable) else table.fill.shape
 
 
 def _tensors_of(task: arrays.Arrays) -> dict[str, torch.Tensor]:

@@ -117,6 +117,6 @@ def _verified(run: Path, name: str) -> Tensor:
     except (OSError, ValueError, LookupError, TypeError) as error:
         raise BadInput(
             f"the client state in {run / FOLDER / name} cannot be read ({getattr(error, 'strerror', error)}); restore "
-            f"the folder {FOLDER} from a copy. The global model does not need it"
+            f"the folder {FOLDER} from a copy"
         ) from None
     return rows

@@ -56,20 +56,35 @@ def restored(folder: RunFolder, e: Experiment, checkpoint: str = SNAPSHOT,
 def trained_model(folder: RunFolder, e: Experiment, client: int | None, checkpoint: str,
                   events: Iterable[Event]) -> nn.Module:
     """The global model, or a client's, from the file `checkpoint`; see `Run.model`."""
+    _refuse_models_at_sites(e, client)
+    if client is not None:
+        with cpu_only(events):
+            return _with_data(*restored(folder, e, checkpoint), client)
+    needs_warming = bool(_warming_parts(e))
+    if not has_rows(e.task) and _has_one_model(e) and (not needs_warming or _warms_without_data(e)):
+        return _without_data(folder, e, checkpoint, needs_warming)
+    if _skips_trials(e):
+        return _without_data(folder, e, checkpoint)
+    with cpu_only(events):
+        return _with_data(*restored(folder, e, checkpoint, with_blocks=_is_client_state(e)), None)
+
+
+def _refuse_models_at_sites(e: Experiment, client: int | None) -> None:
     is_global = client is None and e.personalised and e.local.has_global_model
     if e.task.at_sites and e.own_models and not is_global:
         raise BadInput("the personalised models of this run stay at the sites; each has its own in exports/, and as a "
                        "state_dict in models/, inside the folder of fedlab site")
-    needs_warming = bool(_warming_parts(e))
-    if client is None and not has_rows(e.task) and _has_one_model(e) and (not needs_warming or _warms_without_data(e)):
-        return _without_data(folder, e, checkpoint, needs_warming)
-    # A user's model may be large, so it is loaded without trial batches and without the clients' state.
+
+
+def _skips_trials(e: Experiment) -> bool:
+    """Whether the global model is a user's, which may be large, and is whole without trial batches or client state."""
     is_costly = isinstance(e.net, TorchModule) or e.net.cached_backbone is not None
-    if client is None and is_costly and isinstance(e.task, Supervised) and not (e.own_models or needs_warming):
-        return _without_data(folder, e, checkpoint)
-    needs_client_state = client is not None or _is_pooled(e) or not _has_one_model(e)
-    with cpu_only(events):
-        return _with_data(*restored(folder, e, checkpoint, needs_client_state), client)
+    return is_costly and isinstance(e.task, Supervised) and not (e.own_models or _warming_parts(e))
+
+
+def _is_client_state(e: Experiment) -> bool:
+    """Whether some of the run's model is stored with a client."""
+    return _is_pooled(e) or not _has_one_model(e)
 
 
 def with_target_units(model: nn.Module, e: Experiment, events: Sequence[Event]) -> nn.Module:
