@@ -13,6 +13,7 @@ from contextvars import ContextVar
 from typing import Any, Literal, NamedTuple
 
 from .context import set_to
+from .random import turns
 from .types import Interrupted, Stop, never
 
 Work = Literal["training", "aggregating", "evaluating", "generating", "computing features"]
@@ -47,6 +48,7 @@ class Activity:
         key = object()
         try:
             for done, item in enumerate(items):
+                turns.poll()
                 if self.cancelled():
                     raise Interrupted
                 self._loops[key] = Loop(work, done, max(total, done + 1))

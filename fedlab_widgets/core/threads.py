@@ -15,6 +15,9 @@ from weakref import WeakSet
 
 import torch
 
+from .interrupts import safe_interrupts
+from .random import turns
+
 _MEMORY: Any = torch.utils.deterministic
 _LOCK = threading.Lock()
 _ASIDE: WeakSet[threading.Thread] = WeakSet()
@@ -39,10 +42,22 @@ def stay_on_one_thread() -> int:
     return before
 
 
+class Pool(ThreadPoolExecutor):
+    """Threads that help the calling one. They belong to its party, and torch uses one core in each."""
+
+    def __init__(self, count: int):
+        super().__init__(count, initializer=self._begin, initargs=(turns.party(),))
+
+    @staticmethod
+    def _begin(party: turns.Party) -> None:
+        turns.belong_to(party)
+        stay_on_one_thread()
+
+
 @contextmanager
 def idle_cores(count: int) -> Iterator[None]:
     """Let `map_on_idle_cores` use so many threads when it is called from this one. They start on first use."""
-    with ThreadPoolExecutor(count, initializer=stay_on_one_thread) as _IDLE.pool:
+    with Pool(count) as _IDLE.pool:
         try:
             yield
         finally:
@@ -57,14 +72,16 @@ def map_on_idle_cores(work: Callable[[Any], Any], items: Sequence[Any]) -> Itera
 
 def aside(work: Callable[..., Any], *args: Any, name: str | None = None) -> threading.Thread:
     """Start work on a thread of its own that ends with the process, and not before it: torch aborts a process that ends
-    while it computes. What may take long asks `ending`."""
+    while it computes. What may take long asks `ending`. It takes `turns` with cells, so wait for it by `turns.join`."""
     def run() -> None:
+        turns.belong_to(turns.Party())
         try:
             work(*args)
         except RuntimeError:
             if threading.main_thread().is_alive():   # else the process ends, and nothing can be imported any more
                 raise
 
+    turns.watch_cells()
     thread = threading.Thread(target=run, daemon=True, name=name or f"fedlab ({getattr(work, '__name__', 'work')})")
     _ASIDE.add(thread)
     thread.start()
@@ -86,12 +103,13 @@ def _end() -> None:
 @contextmanager
 def one_thread() -> Iterator[None]:
     """One intra-op thread for the calling thread, so that results do not depend on the machine's load."""
-    before = stay_on_one_thread()
-    try:
-        yield
-    finally:
-        if before != 1:
-            torch.set_num_threads(before)
+    with safe_interrupts():
+        before = stay_on_one_thread()
+        try:
+            yield
+        finally:
+            if before != 1:
+                torch.set_num_threads(before)
 
 
 @contextmanager

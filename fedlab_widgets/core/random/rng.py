@@ -6,15 +6,16 @@ import random
 import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, nullcontext
+from functools import partial
 from typing import Any
 
 import numpy as np
 import torch
 
-from . import thread_generator
+from ..interrupts import safe_interrupts
+from . import thread_generator, turns
 
 GPUS = ("cuda", "mps")
-_GLOBAL = threading.RLock()   # held while a process-wide generator is borrowed
 
 
 class Scope:
@@ -43,7 +44,7 @@ def seeded(seed: int, device: torch.device | None = None, shared: bool = True) -
     """Run a block as if `torch.manual_seed(seed)` had been called, leaving the caller's generators unchanged.
 
     torch's CPU generator is private to the thread. The generators of a GPU, NumPy and `random` exist once per process:
-    they are borrowed and restored, and blocks that need them run one at a time.
+    they are borrowed and restored, and blocks that need them take `turns` with each other and with cells.
 
     Args:
         seed: A non-negative integer.
@@ -56,9 +57,9 @@ def seeded(seed: int, device: torch.device | None = None, shared: bool = True) -
     """
     device = device or torch.device("cpu")
     private = device.type in ("cpu", *GPUS) and thread_generator.supported()
-    with ExitStack() as stack:
+    with safe_interrupts(), ExitStack() as stack:
         if shared or not private or device.type != "cpu":
-            stack.enter_context(_GLOBAL)
+            stack.enter_context(turns.turn())
         if private:
             stack.enter_context(thread_generator.as_default(torch.Generator().manual_seed(seed)))
         else:
@@ -67,49 +68,52 @@ def seeded(seed: int, device: torch.device | None = None, shared: bool = True) -
             torch.cuda.init()
             _borrow(stack, torch.cuda.default_generators[device.index or 0], seed)
         if device.type == "mps":
-            stack.callback(torch.mps.set_rng_state, torch.mps.get_rng_state())
+            stack.enter_context(turns.borrowed(torch.mps.get_rng_state, torch.mps.set_rng_state))
             torch.mps.manual_seed(seed)
         if shared:
-            stack.callback(random.setstate, random.getstate())
-            stack.callback(np.random.set_state, _numpy_state(np.random))
+            stack.enter_context(turns.borrowed(random.getstate, random.setstate))
+            stack.enter_context(turns.borrowed(partial(_numpy_state, np.random), np.random.set_state))
             random.seed(seed)
             np.random.seed(seed % 2**32)
         yield Scope(device, seed if shared else None)
 
 
 @contextmanager
-def seeded_around(seed: int, device: torch.device | None = None) -> Iterator[None]:
+def seeded_around(seed: int, device: torch.device | None = None, in_background: bool = False) -> Iterator[None]:
     """Like `seeded`, for a long block during which other threads may enter `seeded`.
 
-    Outside the main thread it seeds only torch's CPU generator: cells that run meanwhile need the process-wide ones.
+    Outside the main thread it seeds only torch's CPU generator, since other threads of the party may need the rest.
+    With `in_background`, a background thread borrows those too, and so waits for cells.
     """
-    if threading.current_thread() is not threading.main_thread():
+    is_main = threading.current_thread() is threading.main_thread()
+    if not (is_main or in_background and turns.is_background()):
         with seeded(seed, shared=False) if thread_generator.supported() else nullcontext():
             yield
         return
     with seeded(seed, device):
+        lock = turns.party().lock
+        lock.release()
         try:
-            _GLOBAL.release()
             yield
         finally:
-            _GLOBAL.acquire()
+            lock.acquire()
 
 
 @contextmanager
 def many_small_draws() -> Iterator[None]:
     """Inside `seeded`: the same numbers without the private generator's cost per call, which per-sample augmentation
     would multiply. Only for use while no notebook cell can draw at the same time."""
-    with _GLOBAL, thread_generator.through_global():
+    with turns.turn(), thread_generator.through_global():
         yield
 
 
 def generators_borrowed() -> bool:
     """Whether this thread holds the process-wide generators."""
-    return _GLOBAL._is_owned()   # type: ignore[attr-defined]
+    return turns.party().lock._is_owned()
 
 
 def _borrow(stack: ExitStack, generator: torch.Generator, seed: int) -> None:
-    stack.callback(generator.set_state, generator.get_state())
+    stack.enter_context(turns.borrowed(generator.get_state, generator.set_state))
     generator.manual_seed(seed)
 
 

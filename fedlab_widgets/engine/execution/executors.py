@@ -6,7 +6,6 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -17,8 +16,9 @@ from torch import Tensor, nn
 from ...core.activity import delegating
 from ...core.errors import BadInput
 from ...core.machine import processors, short_of_memory
+from ...core.random import turns
 from ...core.random.rng import generators_borrowed
-from ...core.threads import idle_cores, stay_on_one_thread
+from ...core.threads import Pool, idle_cores
 from ...core.types import Cohort, RunState, Stop, Tables, chunks_of
 from ...core.world import World
 from ..workers.crew import Crew
@@ -285,9 +285,10 @@ def in_order(work: Callable[[Any], Any], pieces: list, workers: int) -> Iterator
         yield result
         return
     ahead: deque = deque()
-    with ThreadPoolExecutor(min(workers, len(pieces)), initializer=stay_on_one_thread) as pool, delegating() as call:
+    with Pool(min(workers, len(pieces))) as pool, delegating() as call:
         try:
             for piece in pieces:
+                turns.poll()
                 ahead.append(pool.submit(call, work, piece))
                 if len(ahead) > workers:
                     yield ahead.popleft().result()

@@ -25,8 +25,13 @@ class HookSeeds:
         # A model is seeded wherever it is called.
         self._needed = any(is_custom_class(part) or isinstance(part, UserObject) and part.slot != "net"
                            for part in parts_in(experiment))
+        # So are the reads of a Dataset. A lab that has no other code of the user's need not wait for cells.
+        self._has_hooks = getattr(experiment.task, "objective", None) is not None or any(
+            is_custom_class(part) or isinstance(part, UserObject) and part.slot not in ("net", "task")
+            for part in parts_in(experiment))
 
     def __call__(self, step: str, round: int = 0) -> AbstractContextManager[None]:
         if not self._needed:
             return nullcontext()
-        return seeded_around(seed_of(seeds.keys(self._seed, f"hooks of {step}", round, 0)), self._device)
+        seed = seed_of(seeds.keys(self._seed, f"hooks of {step}", round, 0))
+        return seeded_around(seed, self._device, in_background=self._has_hooks)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from typing import TYPE_CHECKING
 
 from ...core.events import Event
-from ...core.threads import stay_on_one_thread
+from ...core.threads import Pool
 from ...core.types import RunState, Tables
 from ...core.user_code.user_errors import located
 from ...core.user_code.user_objects import user_defines
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from ..driver import Driver
 
 
-class BackgroundMetrics(ThreadPoolExecutor):
+class BackgroundMetrics(Pool):
     """The thread for the slow metrics of a run.
 
     Attributes:
@@ -25,7 +25,7 @@ class BackgroundMetrics(ThreadPoolExecutor):
     """
 
     def __init__(self) -> None:
-        super().__init__(1, "readings", stay_on_one_thread)
+        super().__init__(1)
         self.pending: Future[Event] | None = None
 
     def begin(self, driver: Driver, tables: Tables) -> None:

@@ -167,7 +167,8 @@ class _Pass:
 
     @cached_property
     def _backbone(self) -> Any:
-        with seeded(0):  # a missing pooler is drawn at random, but not from the user's generator
+        # A missing pooler is drawn at random, but not from the user's generator.
+        with seeded(0, shared=self._net.module is not None):
             backbone = self._net.loaded(self._raw.kind == "images")
         move(backbone.module, self._device, torch.float32)
         twice = [self._prepared(backbone, np.arange(1)) for _ in range(2)]

@@ -18,6 +18,7 @@ from ...core.data.model_io import tensors_in
 from ...core.data.targets import evaluation_batch
 from ...core.errors import BadInput
 from ...core.machine import processors
+from ...core.random import turns
 from ...core.random.rng import seeded
 from ...core.user_code.fingerprint import checksum, fingerprint
 from ...core.watched import watched
@@ -58,6 +59,7 @@ class Scan:
         pending: deque[Future[bytes]] = deque()
         with seeded(0) as scope, torch.no_grad(), ThreadPoolExecutor(ahead or 1) as pool:
             for name, indices in watched(batches, "Reading samples", len(batches)):
+                turns.poll()
                 batch = source.batch(indices)
                 self.gaps[indices] = _lack_target(source.format, batch)
                 if not self.gaps[indices].any():

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import html
-import threading
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,6 +12,7 @@ import numpy as np
 from ...core.data.favourable import NO, YES, evident_favourable
 from ...core.errors import BadInput
 from ...core.identifiers import matcher
+from ...core.random import turns
 from ...disparity.audit import Audit, audit
 from ...disparity.reading_html import finding
 from ...disparity.rows_to_audit import rows_to_audit
@@ -55,7 +55,7 @@ class AuditTab(w.VBox):
     def __init__(self, out: str | Path | None = None):
         self.audit: Audit | None = None
         self.panel: WhatIf | None = None
-        self._quiet, self._mutex = False, threading.RLock()
+        self._quiet, self._mutex = False, turns.Lock()
         wide = w.Layout(width="auto", min_width="0")
         self.chooser = FileChooser(self._offer)
         self.example = w.Button(description="Try an example", icon="flask", layout=w.Layout(width="auto"),

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import html
-import threading
 import warnings
 from collections.abc import Callable
 from functools import partial
@@ -13,6 +12,7 @@ import ipywidgets as w
 
 from ...core.errors import BadInput
 from ...core.language import translate
+from ...core.random import turns
 from ...parts.partition.base import Partition
 from ...parts.partition.natural import Natural
 from ...parts.task.arrays import Arrays
@@ -54,7 +54,7 @@ class YourFile(w.VBox):
     """
 
     def __init__(self, on_task: OnTask):
-        self.on_task, self.plan, self._quiet, self._mutex = on_task, None, False, threading.RLock()
+        self.on_task, self.plan, self._quiet, self._mutex = on_task, None, False, turns.Lock()
         wide = w.Layout(width="auto", min_width="0")
         self.wide = wide
         self.uploads_in_use: list[tuple[bytes, str]] = []

@@ -16,6 +16,8 @@ import plotly.graph_objects as go
 from IPython.display import HTML, display
 
 from ...core.errors import BadInput
+from ...core.random import turns
+from ...core.threads import aside
 from ...disparity.limits import Best, Frontier, frontier, limits, tables
 from ...disparity.limits_figure import COLUMNS, figure, frontier_chart, roots
 from ...disparity.limits_solver import Program
@@ -162,14 +164,14 @@ class LimitsPanel(w.VBox):
         """Wait up to `seconds` for the computation to finish."""
         end = time.monotonic() + seconds
         while self._thread is not None and time.monotonic() < end:
+            turns.give_way()
             time.sleep(0.01)
 
     def _ask(self, _=None) -> None:
         with self._lock:
             self._asked = (*(box.value for box in self.boxes), self.whose.value)
             if self._thread is None:
-                self._thread = threading.Thread(target=self._serve, daemon=True, name="fedlab limits")
-                self._thread.start()
+                self._thread = aside(self._serve, name="fedlab limits")
 
     def _serve(self) -> None:
         """Answer what was asked for last, until nothing else was."""

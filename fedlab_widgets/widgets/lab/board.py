@@ -27,6 +27,7 @@ import traitlets
 
 from ...core.federation import Connection
 from ...core.language import for_the_page, language, speaking
+from ...core.random import turns
 from ...drawing.stage.stage import STYLE
 from ..kit.explain import files
 from ..kit.field_texts import page
@@ -82,7 +83,7 @@ class Board(anywidget.AnyWidget):
     def __init__(self, **traits: Any) -> None:
         told = {key: page(*terms) for key, terms in ASKED.items()}
         super().__init__(told=told, sentences=for_the_page(), **traits)
-        self._lock = threading.RLock()
+        self._lock = turns.Lock()
         self._seq = 0
         self._run = PlottedRun()
         self._others: list[PlottedRun] = []                # the most recently shown first

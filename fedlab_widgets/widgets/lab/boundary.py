@@ -5,7 +5,6 @@ For tasks whose rows are points in the plane; the panel is hidden while a run ha
 
 from __future__ import annotations
 
-import threading
 from typing import TYPE_CHECKING, Any
 
 import anywidget
@@ -15,6 +14,7 @@ import traitlets
 from ...core.errors import BadInput
 from ...core.events import Answered, Event, Started
 from ...core.language import for_the_page, translate
+from ...core.random import turns
 from ..kit.explain import explained, files
 from ..kit.field_texts import Word
 from ..kit.style import Names
@@ -48,7 +48,7 @@ class Boundary(w.VBox):
     """
 
     def __init__(self) -> None:
-        self._lock = threading.RLock()
+        self._lock = turns.Lock()
         self._scene: dict[str, Any] = {}
         self._answers: dict[str, Any] = {}
         self._history: list[dict[str, Any]] = []

@@ -11,7 +11,6 @@ answer carries the id of the message, so that a page knows which of its own tick
 from __future__ import annotations
 
 import math
-import threading
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -21,6 +20,7 @@ import traitlets
 from torch import Tensor
 
 from ...core.errors import BadInput
+from ...core.random import turns
 from ...core.threads import one_thread
 from ...drawing.numbers import significant
 from ...drawing.theme import COLOURS
@@ -94,7 +94,7 @@ class ClientTable(anywidget.AnyWidget):
     def __init__(self, on_change: Callable[[dict[str, Any]], str], **traits: Any) -> None:
         super().__init__(**traits)
         self.on_change = on_change
-        self._lock = threading.Lock()   # never held while on_change runs: the form has a lock of its own
+        self._lock = turns.Lock()   # never held while on_change runs: the form has a lock of its own
         self._shown: _Shown | None = None
         self._sort, self._said, self._answered = ("client", False), "", ""
         self._valued: tuple[Experiment, Contributions] | None = None

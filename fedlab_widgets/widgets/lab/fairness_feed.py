@@ -13,6 +13,7 @@ import numpy as np
 from ...core.errors import BadInput
 from ...core.events import Evaluated, Stopped
 from ...core.language import language, speaking, translate
+from ...core.random import turns
 from ...core.threads import aside, ending
 from ...disparity.criteria import CRITERIA
 from ...disparity.explanation import explain
@@ -65,7 +66,7 @@ class FairnessFeed:
             self.board.criterion = criterion
             self.flush(ended=True)
             if self._thread:
-                self._thread.join()
+                turns.join(self._thread)
             yield criterion
 
     def _compute(self, runs: Sequence[PlottedRun], criterion: str, ended: bool, spoken: str) -> None:

@@ -94,7 +94,7 @@ class Lab(w.VBox):
         "The settings that Start would train.",
     )
     run = StateTrait(
-        lambda lab: lab._state.run,
+        lambda lab: lab._notifier.run(),
         lambda lab, run: lab.open_run(run),
         "The selected run; None before the first, and during training. Observers are called only with runs.",
     )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 import time
 from collections.abc import Callable
 from dataclasses import replace
@@ -11,6 +10,7 @@ import ipywidgets as w
 
 from ...core.events import Event, Failed, Shown, Started, Stopped
 from ...core.language import translate
+from ...core.random import turns
 from ...core.types import View
 from ...drawing.view_html import page
 from ...drawing.view_text import Reading
@@ -27,7 +27,7 @@ class MadeView(w.VBox):
     """The panel. `hear` every event of a run, `flush` for the flusher of the lab. Any thread may call it."""
 
     def __init__(self, experiment: Callable[[], Experiment]):
-        self._experiment, self._lock = experiment, threading.RLock()
+        self._experiment, self._lock = experiment, turns.Lock()
         self._views: dict[str, list[Reading]] = {}
         self._rounds, self._news, self._next = 0, False, 0.0
         self.pictures = w.HTML(layout={"width": "auto"})

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import threading
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -15,6 +14,7 @@ import numpy as np
 from ...core.data.headline import Headline
 from ...core.events import Branched, Evaluated, Event, Failed, RoundEnded, Started, Stopped, Warned
 from ...core.language import numerals, translate
+from ...core.random import turns
 from ...core.spec.guarantee import OTHER_CLIENT, epsilon_text
 from ...drawing.theme import ATOMS, LINES
 from ...experiments.experiment import Experiment
@@ -120,7 +120,7 @@ class PlottedRun:
     bytes_by_kind: Counter[tuple[str, str]] = field(default_factory=Counter)  # by direction and kind of message
     fresh: set[int] = field(default_factory=set)  # the rounds that have changed since the board last sent them
     is_changed: bool = False  # whether anything else has
-    lock: threading.RLock = field(default_factory=threading.RLock)
+    lock: turns.Lock = field(default_factory=turns.Lock)
 
     @classmethod
     def blank(cls, e: Experiment, metric: PrimaryMetric = PrimaryMetric()) -> PlottedRun:

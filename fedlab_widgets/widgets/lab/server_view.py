@@ -5,7 +5,6 @@ For runs with a curious server (the slot `probe`); the panel is hidden while a r
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Mapping
 from html import escape
 from typing import Any, NamedTuple
@@ -14,6 +13,7 @@ import ipywidgets as w
 
 from ...core.events import Evaluated, Event, Shown, Started
 from ...core.language import translate
+from ...core.random import turns
 from ...core.types import View
 from ...drawing.html_table import Cell, Html, html_table, tag
 from ...drawing.png import png
@@ -65,7 +65,7 @@ class ServerView(w.VBox):
     """
 
     def __init__(self, experiment: Callable[[], Experiment], start: Callable[[dict[str, Any]], None]):
-        self._lock, self._views, self._news = threading.RLock(), dict[str, list[tuple[int, View]]](), False
+        self._lock, self._views, self._news = turns.Lock(), dict[str, list[tuple[int, View]]](), False
         self._metrics: dict[int, Mapping[str, float | None]] = {}   # by round
         self._experiment, self._start, self._quiet = experiment, start, False
         self.pictures = w.HTML(layout={"width": "auto"})

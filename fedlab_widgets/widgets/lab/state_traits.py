@@ -12,6 +12,7 @@ from typing import Any
 
 import traitlets
 
+from ...core.random import turns
 from ...runs.run import Run
 from ..state.lab_state import LabState
 
@@ -87,9 +88,16 @@ class Notifier:
         """Whether the lab trains, or has a run to announce. This delivers, since a cell that polls blocks the loop."""
         if threading.get_ident() != self._thread:
             return self._state.is_busy
+        turns.give_way()
         self.deliver()
         with self._state.mutex:
             return self._state.is_busy or bool(self._runs)
+
+    def run(self) -> Run | None:
+        """The selected run. A cell may poll it, so training that waits for that cell can work meanwhile."""
+        if self._state.is_training:
+            turns.give_way()
+        return self._state.run
 
     def _note_run(self, _: object) -> None:
         run = None if self._state.is_training else self._state.run

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from ...core.errors import BadInput
+from ...core.random import turns
 from ...core.threads import aside
 from ...experiments.experiment import Experiment
 from ..kit.field_texts import Word
@@ -37,7 +38,7 @@ class WhoIsAlike:
     """
 
     def __init__(self, tell: Callable[[dict[str, Any]], None]):
-        self.tell, self._lock = tell, threading.Lock()
+        self.tell, self._lock = tell, turns.Lock()
         self.thread: threading.Thread | None = None
         self._e: Experiment | None = None
         self._asked: dict[str, Any] = {}

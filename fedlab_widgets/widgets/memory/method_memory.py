@@ -6,13 +6,13 @@ panel is hidden while a run has nothing to show, and sends nothing while it is f
 
 from __future__ import annotations
 
-import threading
 import time
 
 import ipywidgets as w
 
 from ...core.errors import BadInput
 from ...core.events import Event, Started, views_in
+from ...core.random import turns
 from ...core.types import View
 from ...drawing.view_html import page
 from ..kit.controls import Slider
@@ -49,7 +49,7 @@ class Inside(w.VBox):
 
     def __init__(self):
         self.views: dict[str, list[tuple[int, View]]] = {}
-        self._lock, self._news, self._next = threading.RLock(), False, 0.0
+        self._lock, self._news, self._next = turns.Lock(), False, 0.0
         self._rounds = 2
         self.slider = Slider(position=1.0, label="Round shown", said="the latest round")
         self.slider.add_class("fl-slider").layout.flex = "1 1 8rem"

@@ -23,6 +23,7 @@ import traitlets
 
 from ...core.errors import BadInput
 from ...core.language import for_the_page, language, speaking, translate
+from ...core.random import turns
 from ...core.text import listed
 from ...core.threads import aside
 from ...core.user_files import free_path
@@ -70,7 +71,7 @@ class RunsTable(anywidget.AnyWidget):
     def __init__(self, folder: str | Path = "runs", on_open: Callable[[Run], Any] | None = None, **traits: Any) -> None:
         super().__init__(sentences=for_the_page(), **traits)
         self.folder, self.on_open = Path(folder).expanduser(), on_open
-        self._lock, self._language = threading.RLock(), language()
+        self._lock, self._language = turns.Lock(), language()
         self._runs: dict[str, tuple[Listed, str]] = {}   # by the path under `folder`, newest first, with their names
         self._lab_names: Callable[[], dict[Path, str]] = dict   # by folder, those of the runs that a lab holds
         self._ticked: list[str] = []

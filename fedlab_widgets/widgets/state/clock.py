@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from ...core.errors import BadInput
 from ...core.language import speaking
+from ...core.random import turns
 from ...core.threads import aside, ending
 from ...runs.run import Run
 from .lab_state import LabState
@@ -65,6 +66,7 @@ class Clock:
             else:
                 drawn = min(drawn, self._ticks + 2)  # the tick that is under way may not have taken up the end yet
                 self._is_due.set()
+            turns.give_way()  # this may be another loop than the kernel's
             await asyncio.sleep(0.02)
         entry, curves = state.selected_run, state.selected_curves
         if error := state.error or (entry and entry.runner.error):

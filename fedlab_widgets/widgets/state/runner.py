@@ -15,7 +15,7 @@ from ...core.activity import Activity, Loop, watching
 from ...core.advice import advising
 from ...core.errors import BadInput
 from ...core.events import Event, Failed, RoundEnded, Stopped
-from ...core.random.rng import generators_borrowed
+from ...core.random import turns
 from ...core.threads import aside, ending
 from ...core.types import Interrupted, RunState
 from ...core.user_code.user_errors import location, user_traceback
@@ -65,11 +65,10 @@ class Runner:
         self.problem = ""            # what went wrong, in words
         self.details = ""            # the traceback, for who asks
         self.user_frames = ""        # its frames in the user's code, which are shown at once
-        self.blocks_checks = False   # whether it is paused while it holds the process's random generators
         self._thread: threading.Thread | None = None
         self._stop = self._pause = False
         self._steps = 0              # rounds still granted while paused
-        self._boundary, self._began, self._pause_asked = False, 0.0, -math.inf
+        self._boundary, self._began = False, 0.0
         self._done = 0, 0            # clients in the round at work, and of how many
         self._activity, self._deadline = Activity(self._overdue), math.inf
 
@@ -98,9 +97,9 @@ class Runner:
 
     @property
     def may_branch(self) -> bool:
-        """Whether the run can be read back, now or once it is stopped, and other settings can be checked."""
+        """Whether the run can be read back, now or once it is stopped."""
         if self.phase in AT_WORK:
-            return self.phase is Phase.RUNNING or self.phase is Phase.PAUSED and not self.blocks_checks
+            return self.phase in (Phase.RUNNING, Phase.PAUSED)
         return self.run is not None
 
     def start(self, experiment: Experiment, out: str | Path | None = None, device: str | None = None,
@@ -186,7 +185,7 @@ class Runner:
     def pause(self) -> None:
         """Pause, or go on."""
         if self.may_stop:
-            self._pause, self._pause_asked = not self._pause, time.monotonic()
+            self._pause = not self._pause
             self._steps = 0
 
     def step(self) -> None:
@@ -207,7 +206,7 @@ class Runner:
 
     def join(self, timeout: float | None = None) -> None:
         if self._thread is not None:
-            self._thread.join(timeout)
+            turns.join(self._thread, timeout)
 
     @advising(ON_SCREEN)
     def _work(self, opened: Callable[[], Opened | None]) -> None:
@@ -251,19 +250,21 @@ class Runner:
             self._boundary = False
             self._steps = max(0, self._steps - 1)
             while not self._stop and time.monotonic() - self._began < self.seconds_a_round and not self._pause:
-                time.sleep(TICK)
+                _idle()
             self._hold()
             self._began = time.monotonic()
         self._hold()
         return self._stop
 
     def _hold(self) -> None:
-        # Checking other settings needs the random generators, so a pause waits a little for the run to return them.
-        if generators_borrowed() and time.monotonic() - self._pause_asked < GRACE:
-            return
         while self._pause and not self._steps and not (self._stop or ending()):
-            self.blocks_checks = generators_borrowed()
             self.phase = Phase.PAUSED
-            time.sleep(TICK)
+            _idle()
         if self.phase is Phase.PAUSED and not self._stop:
             self.phase = Phase.RUNNING
+
+
+def _idle() -> None:
+    """Wait a moment. The run may hold the random generators, which others can use meanwhile."""
+    turns.give_way()
+    time.sleep(TICK)

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 
 from ...core.errors import BadInput
 from ...core.events import Event, RoundEnded, Stopped
+from ...core.random import turns
+from ...core.threads import aside, ending
 from ...runs import parallel
 from ...runs.progress import TimeLeft
 from ...runs.run import Run
@@ -76,7 +78,7 @@ class SweepRunner:
 
     def join(self, timeout: float | None = None) -> None:
         if self.thread is not None:
-            self.thread.join(timeout)
+            turns.join(self.thread, timeout)
 
     @property
     def left(self) -> float | None:
@@ -91,8 +93,7 @@ class SweepRunner:
             if self.phase in AT_WORK:
                 return False
             self.phase, self._stop, self._train, self.problem = Phase.PREPARING, False, train, ""
-            self.thread = threading.Thread(target=self._work, daemon=True, name="fedlab sweep")
-            self.thread.start()
+            self.thread = aside(self._work, name="fedlab sweep")
             return True
 
     def _work(self) -> None:
@@ -111,7 +112,7 @@ class SweepRunner:
                     announce(self.grid, self.search, None if self.tuning else self.grid)
                     self.trained, self._rounds = 0, {}
                     self._left = TimeLeft({job: self.stage.cells[job[0]].rounds for job in self._missing()})
-                    self.stage.train(self._missing(), self._here, self._note, lambda: self._stop)
+                    self.stage.train(self._missing(), self._here, self._note, lambda: self._stop or ending())
                     if not self._chosen():
                         self._turn(Phase.STOPPED)
                         return

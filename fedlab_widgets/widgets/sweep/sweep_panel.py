@@ -19,6 +19,7 @@ from IPython.display import HTML, display
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.errors import BadInput
 from ...core.language import language, speaking, translate
+from ...core.random import turns
 from ...core.text import span
 from ...drawing.svg import svg
 from ...engine.build_world import rows_of
@@ -104,7 +105,7 @@ class SweepPanel(w.VBox):
         self._shown: tuple[Any, ...] | None = None
         self._still: Any = None
         self._loop: Any = None
-        self._lock, self._language = threading.RLock(), language()
+        self._lock, self._language = turns.Lock(), language()
         self._pictured, self._offering, self._metric_chosen = 0.0, False, False
         self.buttons = {
             "start": w.Button(description=translate("Start"), icon="play", layout={"width": "auto"},

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -12,6 +11,7 @@ import traitlets
 
 from ....core.errors import BadInput
 from ....core.language import translate
+from ....core.random import turns
 from ....core.spec.part import Part
 from ....core.user_code.user_objects import known, map_objects
 from ....experiments.experiment import Experiment
@@ -60,7 +60,7 @@ class Settings(traitlets.HasTraits):
 
     def __init__(self, start: Experiment, fixed: Mapping[str, Any] | None = None) -> None:
         super().__init__()
-        self.mutex = threading.RLock()
+        self.mutex = turns.Lock()
         self.fixed = dict(fixed or {})
         self.waiting: dict[str, Refusal] = {}
         self.invalid: dict[str, tuple[str, str]] = {}
