@@ -412,7 +412,7 @@ def table_of(path: str, roles: dict[str, str]):
     from ..readers.tables.read_table import load_table
 
     if "outcome" not in roles:
-        there = ", ".join(map(str, list(load_table(path).frame.columns)[:12]))
+        there = ", ".join(map(str, list(load_table(path, is_alone=False).frame.columns)[:12]))
         raise BadInput(f"{path} is a table, so a target column is required: fedlab run {path} --outcome COLUMN, one of "
                        f"{there}; or upload it in the lab (fedlab lab)")
     return from_file(path, **roles)

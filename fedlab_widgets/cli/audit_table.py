@@ -19,7 +19,7 @@ def audit_table(path: str, roles: dict, favourable: str | None = None, id: str |
 
     roles: columns, by the arguments of `audit`; group is a list.
     """
-    table = load_table(path)
+    table = load_table(path, is_alone=False)
     frame = table.frame
     for note in table.notes:
         warnings.warn(note, stacklevel=2)

@@ -6,9 +6,6 @@ import inspect
 import warnings
 from collections.abc import Iterable
 
-from ..core.advice import advice
-from ..core.text import listed
-
 PACKAGE = __name__.partition(".")[0]
 
 
@@ -28,12 +25,6 @@ REPORTS: dict[str, Report] = {}   # of the tasks that this process made, by fing
 
 def as_sentence(note: str) -> str:
     return f"{note[:1].upper()}{note[1:].removesuffix('.')}."
-
-
-def encoding_sentence(encodings: Iterable[str]) -> str:
-    """How files were decoded, and how to change that. Empty if there were none."""
-    names, fix = sorted({*encodings}), advice("no control", "; to name another, set encoding=")
-    return f"The encoding is {listed(names)}{fix}." if names else ""
 
 
 def warn_user(title: str, notes: Iterable[str]) -> None:

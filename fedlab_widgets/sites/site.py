@@ -6,7 +6,8 @@ import json
 import math
 import secrets
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -174,11 +175,12 @@ class Site:
         return site
 
     def table(self) -> SiteTable:
+        read = partial(SiteTable, self.member.data, self.member.table, split_key=self.member.split_key)
         for as_earlier in (False, True):
-            with suppress(BadInput) if as_earlier else nullcontext():
-                table = SiteTable(self.member.data, self.member.table, as_earlier, self.member.split_key)
-                if table.sha256 == self.member.data_sha256:
+            with suppress(BadInput):   # up to 0.10, a site could join with a file that was not in Unicode
+                if (table := read(as_earlier, encoding="cp1252")).sha256 == self.member.data_sha256:
                     return table
+        read()   # raises if the file no longer fits the schema
         raise BadInput(f"{self.member.data} has changed since this site joined; restore it to continue a run, or run "
                        "fedlab site join again")
 

@@ -27,7 +27,7 @@ from ..readers import splits
 from ..readers.tables.frame_columns import gaps_of, learnt_of
 from ..readers.tables.table import Table
 from . import earlier_tables
-from .earlier_encoding import decoded_as_in_0_9
+from .earlier_encoding import decoders_for
 
 
 @dataclass(eq=False)
@@ -53,17 +53,24 @@ class GivenTable:
 
     def _samples_of(self, stored: arrays.Arrays) -> Rows | None:
         stored_schema = arrays.STORED_SCHEMAS.get(stored.sha256, dict)() or {}
-        was_decoded = any("encoding" in file for file in stored_schema.get("files", ()))
-        decoding = {"encoding": decoded_as_in_0_9} if was_decoded and not self.reading.get("encoding") else {}
-        for read in filter(None, (self.load, self.undivided, self.earlier)):
+        for read, decoding in self._readings(stored_schema):
             with suppress(ValueError, TypeError, LookupError, OSError):  # then it is another table
-                table = _with_units_as_text(read() if read is self.earlier else read(**decoding), stored_schema)
+                table = _with_units_as_text(read(**decoding), stored_schema)
                 for layout, schema in _layouts(table, self._request_for(read, stored), stored):
                     task = frame_task(layout, schema, stored.title, False, self.options)[0]
                     if arrays.same_data(task, stored.sha256):
                         arrays.SCHEMAS[stored.sha256] = schema
                         return arrays.ROWS[stored.sha256]
         return None
+
+    def _readings(self, schema: Mapping[str, Any]) -> Iterator[tuple[Callable[..., Table], dict[str, Any]]]:
+        """Each way to load the table, with its arguments."""
+        has_files = any("encoding" in file for file in schema.get("files", ()))
+        for read in filter(None, (self.load, self.undivided)):
+            yield read, {}
+            yield from ((read, {"encoding": each}) for each in decoders_for(schema) if has_files)
+        if self.earlier:
+            yield self.earlier, {}
 
     def _request_for(self, read: Callable[[], Table], stored: arrays.Arrays) -> Request:
         """Up to 0.9 nothing marked a validation set, and up to 0.5 nothing marked a test set."""

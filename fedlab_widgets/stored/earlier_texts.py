@@ -70,7 +70,7 @@ def _records(texts: Any, encoding: Encoding) -> Records:
 def _rows(file: Path, encoding: Encoding) -> list[Any]:
     encoding = encoding or decoded_as_in_0_9
     if file.suffix.lower() not in TABLES:
-        text = decoded(file, file.name, encoding)[0]
+        text = decoded(file, file.name, encoding)
         return rows_in(json_values(text, file.name) if file.suffix.lower() in JSON else [text], file.name)
     content = content_of(file, file.name)
     with reading(file.name):

@@ -400,7 +400,7 @@ LOANS = "customer;branch;sex;granted;repaid\n" + "\n".join(
 
 
 def test_audit_of_a_file(tmp_path):
-    (tmp_path / "loans.csv").write_text(LOANS, encoding="cp1252")
+    (tmp_path / "loans.csv").write_text(LOANS, encoding="utf-8")
     status, out, err = inside("audit", "loans.csv", "--prediction", "granted", cwd=tmp_path)
     assert status == 2 and "missing: --outcome, --group; the columns are customer, branch, sex, granted, rep" in err
     words = ["audit", "loans.csv", "--prediction", "granted", "--outcome", "repaid", "--group", "sex"]

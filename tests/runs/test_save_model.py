@@ -23,7 +23,7 @@ def test_thresholds_follow_the_sensitive_column_of_a_file(tmp_path, refused, mon
     file = tmp_path / "people.csv"
     frame.to_csv(file, sep=";", decimal=",", index=False, encoding="cp1252")
     with warnings.catch_warnings(action="ignore"):
-        task = fl.from_file(file, "hired", sensitive="code", favourable="ja", exclude=["id"])
+        task = fl.from_file(file, "hired", sensitive="code", favourable="ja", exclude=["id"], encoding="cp1252")
         run = fl.run(fl.recipe("fair-thresholds").changed(task=task, rounds=3), tmp_path / "run")
         predicted = run.predict(file)
         unfair = run.predict(file, thresholds=False)

@@ -25,7 +25,7 @@ def test_scales_from_the_sites_moments_are_those_of_the_pooled_samples(files, sc
 @pytest.mark.parametrize("write", [
     lambda t, f: t.to_csv(f, sep=";", decimal=",", index=False, encoding="utf-8-sig"),
     lambda t, f: t.to_csv(f, sep="\t", na_rep="NA", encoding="utf-16", lineterminator="\r\n"),
-    lambda t, f: t.iloc[:, ::-1].rename(columns=str.upper).assign(patient="Müller").to_csv(f, encoding="cp1252"),
+    lambda t, f: t.iloc[:, ::-1].rename(columns=str.upper).assign(patient="Müller").to_csv(f),
     lambda t, f: t.astype({"cp": float, "sex": float}).to_csv(f, compression="gzip"),
     lambda t, f: t.sort_values("age").to_parquet(f)], ids=range(5))
 @pytest.mark.filterwarnings("ignore")

@@ -39,7 +39,7 @@ REREADERS: dict[str, Callable[[], None]] = {}   # by fingerprint, what reads the
 STORED_SCHEMAS: dict[str, Callable[[], dict | None]] = {}   # by fingerprint, what reads a stored run's schema
 SPLIT_KEYS = ("times", "ids", "held_out", HASHES)
 STORAGE = ("keep_rows", "memory_only", "text_labels")   # fields that change no result
-NAMING = ("name", "test", "validation", "table")   # arguments that may name files; rows and fields show their effect
+NAMING = ("name", "test", "validation", "table", "encoding")   # arguments whose effect the rows and fields show
 UNTITLED = "my data"
 
 

@@ -22,7 +22,7 @@ from ...readers.images import image_sources
 from ...readers.images.image_parquet import has_images
 from ...readers.images.photos import DIGESTS, Photo
 from ...readers.images.pictures import Pictures, ReadOptions, in_folder_order
-from ...readers.report import REPORTS, as_sentence, encoding_sentence, warn_user
+from ...readers.report import REPORTS, as_sentence, warn_user
 from ...readers.samples.sample_keys import is_given
 from ...readers.samples.sample_table import SampleTable
 from ...readers.samples.splitting import Splitting
@@ -362,8 +362,7 @@ def _report(made: TableTask, found: Pictures, rows: PhotoRows | None) -> None:
     task, facts = made.task, [f"Column {rows.column!r} of the table names their files."] if rows else []
     left_out = _left_out(found, rows)
     if rows:
-        encodings = [file["encoding"] for file in rows.listing.table.files if "encoding" in file]
-        facts += filter(None, [str(TargetReport(task.kind, task.labels)), encoding_sentence(encodings)])
+        facts += filter(None, [str(TargetReport(task.kind, task.labels))])
     if task.validation_samples:
         facts.append(f"The validation set has {task.validation_samples:,} samples.")
     others = dict.fromkeys([*(rows.notes if rows else ()), *made.notes])

@@ -186,7 +186,7 @@ def from_file(path: Any, outcome: Any = None, **choices: Any) -> Arrays:
     - Files: delimited text, Excel, OpenDocument and Parquet, also inside zip or gz. For LIBSVM files, pass the result
       of scikit-learn's `load_svmlight_file` to `from_arrays`.
     - Delimiters: comma, semicolon, tab, bar, `::` and spaces. Name any other in a first line such as `sep=:`.
-    - Encodings: detected, and named in `task.report`. The header is the first row below any title.
+    - Encodings: Unicode, or else the one that `encoding` names. The header is the first row below any title.
     - Numbers: `1,050.5`, `1.050,5`, `1 050`, `$5` and `12 %`. Up to three stray words count as missing, with a warning.
     - Dates: `2021-08-13`, `13.08.2021`, `8/13/21` and `13 Aug 2021`, with or without a time. If day and month cannot be
       told apart, the column stays text, with a warning.
@@ -239,8 +239,9 @@ def from_file(path: Any, outcome: Any = None, **choices: Any) -> Arrays:
         title = folder or client_tables.title(files)
         load, earlier = partial(client_tables.load_tables, sources, joining, **how), None
 
-        def undivided() -> Table:
-            return client_tables.load_tables(client_tables.sources_of(path, as_earlier=True), **how, semicolons=True)
+        def undivided(**changes: Any) -> Table:
+            sources = client_tables.sources_of(path, as_earlier=True)
+            return client_tables.load_tables(sources, **how | changes, semicolons=True)
     else:
         file = splits.training_files([Path(path).expanduser().absolute()], test, validation)[0]
         given = title = file.name

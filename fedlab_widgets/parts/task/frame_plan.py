@@ -9,7 +9,6 @@ import numpy as np
 
 from ...core.errors import BadInput
 from ...core.identifiers import match
-from ...readers.report import encoding_sentence
 from ...readers.samples.target_kind import TargetReport
 from ...readers.tables import party_tables
 from ...readers.tables.frame_columns import Kind, Values, learnt_of
@@ -83,7 +82,7 @@ def plan(frame: pd.DataFrame | Table, outcome: Any, **choices: Any) -> Plan:
 
 
 def _report(layout: Layout, found: dict[Any, Kind], kinds: dict[Any, Kind], notes: tuple[str, ...]) -> FrameReport:
-    rows, encodings = layout.rows, [file["encoding"] for file in layout.reading["files"] if "encoding" in file]
+    rows = layout.rows
     return FrameReport(
         rows_read=len(rows.used.mask),
         rows_used=len(rows.frame),
@@ -96,7 +95,7 @@ def _report(layout: Layout, found: dict[Any, Kind], kinds: dict[Any, Kind], note
         matches=layout.join.matches if layout.join else None,
         validation_rows=0 if rows.validation_rows is None else len(rows.validation_rows),
         unseen=tuple(str(name) for name, kind in kinds.items() if kind.values and kind.values != found[name].values),
-        how_read=(str(TargetReport(rows.kind, rows.y.different.tolist())), encoding_sentence(encodings)),
+        how_read=str(TargetReport(rows.kind, rows.y.different.tolist())),
         suspected=tuple(str(name) for name, kind in kinds.items() if kind.is_suspected),
     )
 

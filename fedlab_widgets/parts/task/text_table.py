@@ -11,7 +11,6 @@ import numpy as np
 from ...core.errors import BadInput
 from ...core.identifiers import alike, clean, in_order
 from ...readers.held_out_clients import TEST_CLIENT, named_sets
-from ...readers.report import encoding_sentence
 from ...readers.samples.own_hashes import HASHES
 from ...readers.samples.sample_keys import is_given, with_keys
 from ...readers.samples.sample_table import SampleTable
@@ -88,7 +87,7 @@ def tokenised(
         notes=tuple(dict.fromkeys(note.removesuffix(".") for note in notes)),
         sample=tokens.text(first),
         targets=targets,
-        how_read=(target, encoding_sentence(corpus.encodings)),
+        how_read=(target,),
     )
     return Tokenised(tokens.rows | rows, names, encoded.fields, report)
 

@@ -178,7 +178,7 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
                     end_token=end_token, favourable=favourable, scale_targets=scale_targets, **for_labels)
     if options.kind is None and task.kind == "regression":   # 0.9 read most numbers as classes
         arrays.earlier_read_as(task, lambda: again(encoding=encoding, kind="classification").sha256)
-    if encoding is None and corpus.encodings - {"utf-8"}:
+    if isinstance(encoding, str):
         arrays.earlier_read_as(task, lambda: again(encoding=decoded_as_in_0_9).sha256)
     if task.validation_samples:   # no earlier version could make this task
         return task

@@ -171,7 +171,7 @@ def title(clients: Collection[str]) -> str:
 
 def load_tables(given: Sources, joining: Mapping[str, Any] | None = None, **how: Any) -> Table:
     """Read files, each in its own form. `how` is as in `load_table`, and `joining` as in `Sources.combined`."""
-    sources = given.train
+    sources, how = given.train, how | {"is_alone": len(given.train) == 1}
     tables = {client: load_table(*source, **how) for client, source in sources.items()}
     forms = {client: table.files[0] for client, table in tables.items()}
     shown = {(form.get("delimiter"), form.get("decimal")) for form in forms.values()}

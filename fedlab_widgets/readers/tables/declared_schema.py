@@ -265,9 +265,10 @@ class SiteTable:
     """
 
     def __init__(self, path: str | Path, schema: Schema, as_earlier: bool = False,
-                 split_key: str | None = own_hashes.PUBLIC_KEY) -> None:
+                 split_key: str | None = own_hashes.PUBLIC_KEY, encoding: str | None = None) -> None:
         self.schema, self._as_earlier = schema, as_earlier
-        self._columns = columns = DeclaredColumns(table_schema.read(Path(path), self.stored()), schema, self.stored())
+        frame = table_schema.read(Path(path), self.stored(), encoding)
+        self._columns = columns = DeclaredColumns(frame, schema, self.stored())
         self._require_values()
         ids = self._ids(schema.id) if schema.id in columns.places else None
         columns.refuse_problems()

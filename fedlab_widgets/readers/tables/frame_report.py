@@ -28,12 +28,12 @@ class FrameReport(Report):
     matches: dict[str, party_tables.Matches] | None = None
     validation_rows: int = 0  # selected by a mask, and not counted in rows_used
     unseen: tuple[str, ...] = ()  # the columns with categories that only test rows have
-    how_read: tuple[str, ...] = ()  # sentences on the kind of target and the encoding
+    how_read: str = ""  # a sentence on the kind of target
     suspected: tuple[str, ...] = ()  # the unused columns that seem to identify persons or to number the rows
 
     def text(self) -> str:
         features = f"Features from the other columns: {len(self.features):,}."
-        said = [*self._on_rows(), features, *self._on_columns(self.unused), *filter(None, self.how_read)]
+        said = [*self._on_rows(), features, *self._on_columns(self.unused), *filter(None, [self.how_read])]
         if self.clients:
             named = ", ".join(
                 f"{i} {name!r}" if name[:1].isdigit() else f"{i} {name}" for i, name in enumerate(self.clients[:SOME])

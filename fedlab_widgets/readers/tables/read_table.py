@@ -1,4 +1,4 @@
-"""A table from a file: delimited text in most encodings, Excel and OpenDocument workbooks, Parquet, and any of these in
+"""A table from a file: delimited text, Excel and OpenDocument workbooks, Parquet, and any of these in
 a zip or gz file."""
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from io import BytesIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ...core.decoding import HEAD, Encoding, as_utf8
+from ...core.decoding import HEAD, Decoded, Encoding, as_utf8
 from ...core.errors import BadInput
 from .cell_formats import SOME, decimal_signs, has_decimal_comma, is_text, typed
 from .csv_layout import CsvFile, empty
@@ -39,7 +39,7 @@ class Content(NamedTuple):
 
 def load_table(source: str | Path | bytes, name: str = "", names: Sequence[str] | None = None,
                encoding: Encoding = None, sheet: str | None = None, *, numbered: bool = False,
-               decimal: str = "", semicolons: bool = False) -> Table:
+               decimal: str = "", semicolons: bool = False, is_alone: bool = True) -> Table:
     """Read a file. Its first bytes tell its kind; its layout and the formats of its columns are inferred.
 
     Empty cells and "?" are missing. "NA" and "None" are text, and missing only among numbers or dates.
@@ -48,19 +48,23 @@ def load_table(source: str | Path | bytes, name: str = "", names: Sequence[str] 
         source: A path, or the file's content.
         name: What messages call the file.
         names: The column names, for a file without a header.
-        encoding: By default it is detected.
+        encoding: That of a file that is not in Unicode.
         sheet: The sheet of a workbook; by default the first that holds a table.
         numbered: Whether columns without names are numbered instead of refused.
         decimal: The decimal sign to assume if the file shows none.
         semicolons: Whether a semicolon at the end of each row is part of the last cell.
+        is_alone: Whether no other file is read with the same arguments.
 
     Raises:
         BadInput: If the file is missing, is not a table, or does not fit into memory.
     """
     content = content_of(source, name, sheet)
     with reading(content.name):
-        table = (_parquet(content, names) if content.is_parquet
-                 else _csv(content, names, encoding, sheet, numbered, decimal, semicolons))
+        if content.is_parquet:
+            table = _parquet(content, names)
+        else:
+            text = as_utf8(content.raw, content.name, None if content.is_workbook else encoding, is_alone)
+            table = _csv(content, text, names, sheet, numbered, decimal, semicolons)
     if table.frame.empty:
         raise BadInput(f"{content.name} has {len(table.frame)} rows and {table.frame.shape[1]} columns; give a table "
                        "with a header line followed by rows of data")
@@ -92,9 +96,7 @@ def reading(name: str) -> Iterator[None]:
     """Turn what parsers raise for a damaged file into BadInput."""
     try:
         yield
-    except ImportError as error:
-        if error.name == "chardet":   # where an exported model runs
-            raise BadInput(f"reading {name} requires chardet; install it with pip install 'chardet>=7.9'") from None
+    except ImportError:
         raise BadInput(f"{name} is a Parquet file, which requires pyarrow; install it with pip install pyarrow, or "
                        "save the table as CSV") from None
     except BadInput:   # a ValueError too
@@ -130,9 +132,9 @@ def _parquet(content: Content, names: Sequence[str] | None) -> Table:
     return Table(frame, as_written, ({"formats": {}},), notes)
 
 
-def _csv(content: Content, names: Sequence[str] | None, encoding: Encoding, sheet: str | None, numbered: bool,
+def _csv(content: Content, text: Decoded, names: Sequence[str] | None, sheet: str | None, numbered: bool,
          decimal: str, semicolons: bool) -> Table:
-    raw, encoding, notes = as_utf8(content.raw, content.name, "utf-8" if content.is_workbook else encoding)
+    raw, encoding = text
     if names is None and LIBSVM.match(raw, endpos=HEAD):
         raise BadInput(f"{content.name} is in LIBSVM format (label index:value …); save it as a CSV file with one "
                        "column per feature, or read it as arrays with scikit-learn's load_svmlight_file")
@@ -161,7 +163,7 @@ def _csv(content: Content, names: Sequence[str] | None, encoding: Encoding, shee
 
     layout = {"encoding": encoding, "delimiter": file.delimiter, "decimal": decimal, "sheet": sheet,
               "header": file.has_header, "names": None if names is None and file.has_header else file.names}
-    return Table(frame, as_written, (layout | {"formats": formats},), (*content.notes, *notes, *file.notes),
+    return Table(frame, as_written, (layout | {"formats": formats},), (*content.notes, *file.notes),
                  column_notes, other_sheets=content.other_sheets)
 
 

@@ -10,7 +10,6 @@ import numpy as np
 from ...core.errors import BadInput
 from ...core.identifiers import Crossed
 from ...core.text import listed
-from ..report import encoding_sentence
 from ..samples.target_kind import CLASSES_IF_ONE, target_kind
 from ..unlabelled import is_unlabelled
 from .table import Table
@@ -47,11 +46,7 @@ def column_named(table: Table, argument: str, name: Any) -> Any:
     columns = table.frame.columns
     there = ", ".join(map(repr, columns[:SOME])) + (", …" if len(columns) > SOME else "")
     sheets = f"; to read another sheet, set sheet= to one of {list(table.other_sheets)}" if table.other_sheets else ""
-    encodings = {file.get("encoding", "utf-8") for file in table.files} - {"utf-8"}
-    raise BadInput(
-        f"{argument} = {name!r} is not a column of the table; its columns are {there}{sheets}"
-        + (f". {encoding_sentence(encodings)}" if encodings else "")
-    )
+    raise BadInput(f"{argument} = {name!r} is not a column of the table; its columns are {there}{sheets}")
 
 
 def target_columns(table: Table, argument: str, given: Any) -> list[Any]:

@@ -37,7 +37,7 @@ OTHER = "(other)"   # in a declared schema, the category of all values that it d
 READ_AS_NAN = {"NA", "N/A", "n/a", "None", "null", "NULL"}   # by pandas.read_csv, although they may be categories
 
 
-def read(source: str | Path | bytes | pd.DataFrame, schema: Schema) -> pd.DataFrame:
+def read(source: str | Path | bytes | pd.DataFrame, schema: Schema, encoding: str | None = None) -> pd.DataFrame:
     """The rows of a file, with cells as they are written. A frame is returned as it is.
 
     The encoding, delimiter, sheet and column names of training are used unless the file shows that its own differ.
@@ -51,7 +51,8 @@ def read(source: str | Path | bytes | pd.DataFrame, schema: Schema) -> pd.DataFr
     with reading(content.name):
         if content.is_parquet:
             return parquet_frame(content, exact=True)
-        raw, _, notes = as_utf8(content.raw, content.name, expected=[file["encoding"] for file in files])
+        legacy = (file["encoding"] for file in files if not file["encoding"].lower().startswith("utf"))
+        raw = as_utf8(content.raw, content.name, encoding or next(legacy, None)).utf8
         semicolons = any(text.endswith(";") for c in schema["columns"] for text in (c["name"], *c.get("held", ())))
         for delimiter in dict.fromkeys([*(file["delimiter"] for file in files), ""]):
             csv = CsvFile(raw, content.name, delimiter, semicolons=semicolons)
@@ -60,7 +61,7 @@ def read(source: str | Path | bytes | pd.DataFrame, schema: Schema) -> pd.DataFr
         else:
             csv.name_columns()
         frame = csv.read(text=True)
-    for note in (*content.notes, *notes, *csv.notes):
+    for note in (*content.notes, *csv.notes):
         warnings.warn(note, stacklevel=2)
     frame = frame.dropna(how="all").reset_index(drop=True) if frame.shape[1] > 1 else frame
     signs = decimal_signs(cell for row in csv.rows for cell in row.cells)

@@ -84,7 +84,6 @@ class Corpus:
     kind: str = "classification"
     target_names: tuple[str, ...] = ()
     held_out_ids: dict[int, str | None] = field(default_factory=dict)
-    encodings: set[str] = field(default_factory=set)
     starts: tuple[int, ...] = ()   # of the separate test and validation sets
 
     @property
@@ -109,8 +108,7 @@ class Corpus:
         return Corpus([*self.texts, *test.texts], values, masks["test"],
                       list(dict.fromkeys([*self.notes, *test.notes])), test.used | self.used,
                       list(dict.fromkeys(unused)), masks["validation"], owners, self.keys,
-                      target_names=self.target_names, starts=(*self.starts, len(self.texts)), held_out_ids=ids,
-                      encodings=self.encodings | test.encodings)
+                      target_names=self.target_names, starts=(*self.starts, len(self.texts)), held_out_ids=ids)
 
     def drop(self, places: Iterable[int], why: str) -> None:
         """Leave out texts, and say so."""
@@ -199,7 +197,7 @@ def corpus_of(records: Records, columns: Columns, argument: str = "texts", class
     keys = {role: cells.read_several(role, how) for role, how in given.items() if not isinstance(how, bool | None)}
     texts = _to_classify(cells, columns.text_columns, pairs) if classify else _to_model(cells, columns)
     return Corpus(texts, values, None, [*records.notes, *cells.notes], cells.used, cells.unused, keys=keys,
-                  encodings=records.encodings, target_names=tuple(cells.names_in(columns.labels)))
+                  target_names=tuple(cells.names_in(columns.labels)))
 
 
 def _to_classify(cells: Cells, named: list[str], pairs: bool) -> list[Any]:

@@ -33,6 +33,7 @@ class Format(NamedTuple):
     encoding: Encoding = None
     names: Sequence[str] | None = None
     wanted: tuple[str, ...] = ()
+    is_alone: bool = False   # whether there is only one file
 
 
 def folded(column: Any) -> str:
@@ -61,32 +62,32 @@ def text_files(given: str | os.PathLike[str], argument: str) -> tuple[list[Path]
     return files, sorted({*visible} - {*files})
 
 
-def values_in(file: Path, name: str, format: Format) -> tuple[list[Any], str, list[str]]:
-    """The records or texts in a file, its encoding if it is text, and notes on how it was read. Raises BadInput."""
+def values_in(file: Path, name: str, format: Format) -> tuple[list[Any], list[str]]:
+    """The records or texts in a file, and notes on how it was read. Raises BadInput."""
     suffix = file.suffix.lower()
     if suffix in (*TABLES, ".xlsx", ".ods"):
         return _table(file, name, format)
-    text, encoding, notes = decoded(file, name, format.encoding)
+    text = decoded(file, name, format.encoding, format.is_alone)
     if suffix in JSON:
-        return json_values(text, name), encoding, notes
+        return json_values(text, name), []
     top = _top(text)
     # A text file is a table if a header has the columns that were named, or usual ones between tabs.
     headers = [cells for _, cells in top if not {*format.wanted}.isdisjoint(cells)]
     headers += [cells for line, cells in top[:1] if "\t" in line and not KNOWN.isdisjoint(cells)]
     if format.names or any(len(cells) > 1 and all(len(cell.split()) <= 3 for cell in cells) for cells in headers):
         return _table(file, name, format)
-    return [text], encoding, notes
+    return [text], []
 
 
-def decoded(file: Path, name: str, encoding: Encoding) -> tuple[str, str, list[str]]:
-    """The text in a file, its encoding, and notes on that."""
+def decoded(file: Path, name: str, encoding: Encoding, is_alone: bool = False) -> str:
+    """The text in a file."""
     try:
-        raw, encoding, notes = as_utf8(file.read_bytes(), name, encoding)
+        raw, encoding = as_utf8(file.read_bytes(), name, encoding, is_alone)
     except OSError as error:
         raise BadInput(f"{name} cannot be read ({error.strerror}); check its permissions") from None
     if b"\0" in raw:
         raise BadInput(f"{name} is not a text file, or is not in {encoding}; save it as UTF-8, or set encoding=")
-    return raw.decode().replace("\r\n", "\n").replace("\r", "\n"), encoding, notes
+    return raw.decode().replace("\r\n", "\n").replace("\r", "\n")
 
 
 def _top(text: str) -> list[tuple[str, list[str]]]:
@@ -95,14 +96,14 @@ def _top(text: str) -> list[tuple[str, list[str]]]:
             for line in text[:1 << 16].split("\n")[:TITLE + 1]]
 
 
-def _table(file: Path, name: str, format: Format) -> tuple[list[Any], str, list[str]]:
+def _table(file: Path, name: str, format: Format) -> tuple[list[Any], list[str]]:
     """Cells as they are written: `load_table` would tidy their whitespace, and read some as numbers or dates."""
     content = content_of(file, name)
     with reading(name):
         if content.is_parquet:
-            return parquet_frame(content, exact=True).to_dict("records"), "", []
-        raw, encoding, notes = as_utf8(content.raw, name, "utf-8" if content.is_workbook else format.encoding)
-        raw, notes = raw.replace(b"\r\n" if b"\n" in raw else b"\r", b"\n"), [*content.notes, *notes]
+            return parquet_frame(content, exact=True).to_dict("records"), []
+        raw = as_utf8(content.raw, name, None if content.is_workbook else format.encoding, format.is_alone).utf8
+        raw, notes = raw.replace(b"\r\n" if b"\n" in raw else b"\r", b"\n"), [*content.notes]
         top, known = _top(raw[:1 << 16].decode(errors="ignore")), KNOWN.union(format.wanted)
         header = next((i for i, (_, cells) in enumerate(top) if not known.isdisjoint(cells)), None)
         if format.names:
@@ -117,7 +118,7 @@ def _table(file: Path, name: str, format: Format) -> tuple[list[Any], str, list[
                 raw = re.sub(rb"(?m)[,;\t|]{%d}$" % (len(cells) - 1), b"", raw)
             above = " ".join(line for line, _ in top[:header or 0]).strip()
             notes += [f"the text above the header was skipped: {above!r:.60}"] if above else []
-            return one_column(raw, header, format.names), encoding, notes
+            return one_column(raw, header, format.names), notes
         # In prose, commas can be as regular as the tabs between the columns.
         tabs = file.suffix.lower() != ".csv" and 2 * sum("\t" in line for line, _ in top) > len(top)
         if tabs and len({line.count(b"\t") for line in raw.split(b"\n") if line}) == 1:   # so no cell spans lines
@@ -127,7 +128,7 @@ def _table(file: Path, name: str, format: Format) -> tuple[list[Any], str, list[
         rows = table.read(text=True).dropna(how="all").to_dict("records")
         if header == 0 and not table.has_header:   # without a column of numbers, only its names show it
             rows, notes = rows[1:], [*notes, f"the first line ({top[0][0]!r:.60}) is a header, which names= replaces"]
-        return rows, encoding, [*notes, *table.notes]
+        return rows, [*notes, *table.notes]
 
 
 def one_column(raw: bytes, header: int | None = 0, names: Sequence[str] | None = None) -> list[Any]:

@@ -49,7 +49,6 @@ class Records:
     test: Records | None = None
     files: list[Path] = field(default_factory=list)
     sources: list[Any] = field(default_factory=list)
-    encodings: set[str] = field(default_factory=set)
 
     @cached_property
     def columns(self) -> list[Any]:
@@ -187,7 +186,6 @@ def _joined(division: splits.Division, read: Callable[[Any], Records]) -> Record
         some = read(key)
         train.notes += some.notes
         train.files += some.files
-        train.encodings |= some.encodings
         if key in division.train:
             train.rows += some.rows
             client = division.train[key]
@@ -232,13 +230,12 @@ def _from_paths(given: list[Any], argument: str, reading: Reading) -> Records:
         division = division._replace(train=clients)
 
     def read(file: Path) -> Records:
-        values, encoding, remarks = values_in(file, str(names[file]), reading.format)
+        values, remarks = values_in(file, str(names[file]), reading.format._replace(is_alone=len(kept) == 1))
         if len(values) == 1 and _is_collection(values[0]):
             found = _read(values[0], str(names[file]), reading)
         else:
             found = Records([flat for row in rows_in(values, argument) for flat in _flattened(row)])
         found.notes += remarks if found.rows else [f"{names[file]} is empty"]
-        found.encodings |= {encoding} - {""}
         return found
 
     found = _joined(division, read)

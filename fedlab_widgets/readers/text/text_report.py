@@ -26,7 +26,7 @@ class TextReport(Report):
         notes: What else was dropped, truncated or assumed, in sentences.
         sample: The first training sample, as the model reads it.
         targets: The stretches of it that the model learns to write, or its label.
-        how_read: Sentences on the kind of target and the encoding.
+        how_read: Sentences on the kind of target.
     """
 
     kind: str

@@ -1,4 +1,4 @@
-"""Predictions of a saved model for new samples; needs torch, numpy, pandas and, to read a text file, chardet.
+"""Predictions of a saved model for new samples; needs torch, numpy and pandas.
 
     python new_rows.py people.csv > predictions.csv
 

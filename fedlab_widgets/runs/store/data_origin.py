@@ -9,6 +9,7 @@ import json
 import os
 import warnings
 from collections import Counter
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from importlib import import_module
@@ -16,11 +17,13 @@ from pathlib import Path
 from typing import Any
 
 from ...core.advice import advice
+from ...core.decoding import NotUnicode
 from ...core.errors import BadInput
 from ...core.text import listed
 from ...experiments.reading_code import reading_of
 from ...parts.task import arrays
 from ...parts.task.origin import Place, call_with, named_files, origin_of, shown
+from ...stored.earlier_encoding import decoders_for
 from .run_folder import ORIGIN
 
 MODULES = {"fl.from_file": "frame", "fl.from_folder": "folder", "fl.from_interactions": "interactions"}
@@ -62,9 +65,8 @@ def _reread(task: arrays.Arrays, folder: Path) -> None:
         reader, why = getattr(module, reading.reader.removeprefix("fl.")), "has changed since this run began"
         try:
             with warnings.catch_warnings(action="ignore"):  # the first reading gave them
-                read = reader(reading.source, **reading.keywords)
-            if arrays.same_samples(read, task):
-                return
+                if _gives_samples(partial(reader, reading.source, **reading.keywords), task):
+                    return
         except (BadInput, TypeError) as error:  # a spec may name arguments that the reader lacks
             why = f"cannot be read as when this run began ({error})"
         if arrays.has_rows(task):  # an earlier version accepted the table
@@ -75,6 +77,18 @@ def _reread(task: arrays.Arrays, folder: Path) -> None:
         raise arrays.NotLoaded.of(task, f"call {located_call(task, folder)} first")
     fix = advice("data", f"call {located_call(task, folder)} on a copy of it first")
     raise BadInput(f"task = {task.title!r}: {problems[0]}; restore the original, or {fix}")
+
+
+def _gives_samples(read: Callable[..., Any], task: arrays.Arrays) -> bool:
+    """Whether a reader's call gives a task's samples, if need be with an encoding that 0.10 has guessed."""
+    try:
+        return arrays.same_samples(read(), task)
+    except NotUnicode:
+        for decoder in decoders_for(arrays.STORED_SCHEMAS.get(task.sha256, dict)() or {}):
+            with suppress(BadInput):
+                if arrays.same_samples(read(encoding=decoder), task):
+                    return True
+        raise
 
 
 def _existing_files(task: arrays.Arrays, folder: Path) -> dict[Place, list[Path]]:

@@ -16,6 +16,10 @@ WORDS = {
         "be large.",
         "/home/ada/patients.parquet, or patients.csv beside the notebook.",
         "Use this for very large files, for a folder with one table per client, or for a folder of photos."),
+    "encoding": Word(
+        "How a file that is not in Unicode stores its letters. Check the accents in the first rows.",
+        "Excel in Germany or France saves CSV files as Western European.",
+        "To avoid the question, save the file as CSV UTF-8."),
     "column names": Word(
         "Names for the columns of a file without a header, in order and separated by commas. The saved model "
         "remembers them.",
@@ -112,3 +116,8 @@ WORDS = {
         "A high income is predicted for 9% of 651 women and 23% of 1,349 men.",
         "Change the partition below: the clients change, but the predictions do not."),
 }
+ENCODINGS = [("Choose…", None), *((f"{script} ({name})", name) for name, script in {
+    "cp1252": "Western European", "cp1250": "Central European", "cp1251": "Cyrillic", "cp1253": "Greek",
+    "cp1254": "Turkish", "cp1255": "Hebrew", "cp1256": "Arabic", "cp1257": "Baltic", "cp874": "Thai",
+    "cp932": "Japanese", "cp949": "Korean", "gb18030": "Simplified Chinese", "cp950": "Traditional Chinese",
+    "mac-roman": "Western European on older Macs"}.items())]

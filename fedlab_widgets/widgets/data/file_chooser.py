@@ -15,6 +15,7 @@ import traitlets
 
 from ...core.advice import advising
 from ...core.data.favourable import evident_favourable
+from ...core.decoding import Encoding, NotUnicode
 from ...core.errors import BadInput
 from ...readers.tables import client_tables
 from ...readers.tables.client_tables import Source, Sources
@@ -24,7 +25,7 @@ from ..kit.explain import explained
 from ..kit.field_types import NOTHING
 from ..state.settings.screen_advice import ON_SCREEN
 from . import data_html
-from .data_texts import NO_HEADER, WORDS
+from .data_texts import ENCODINGS, NO_HEADER, WORDS
 from .upload import Upload
 
 if TYPE_CHECKING:
@@ -42,12 +43,14 @@ class Files(NamedTuple):
     undivided: Sources | None = None
     location: Path | None = None   # of the file or folder, if it was read from the kernel's disk
     uploads: tuple[tuple[bytes, str], ...] = ()   # the content and name of each file, if it was not
+    encoding: Encoding = None
 
-    def load(self, names: list[str] | None = None, as_earlier: bool = False) -> Table:
+    def load(self, names: list[str] | None = None, as_earlier: bool = False, **changes: Any) -> Table:
         sources = as_earlier and self.undivided or self.sources
+        how = {"names": names, "numbered": True, "semicolons": as_earlier, "encoding": self.encoding} | changes
         if isinstance(sources, Sources):
-            return client_tables.load_tables(sources, names=names, numbered=True, semicolons=as_earlier)
-        return load_table(*sources, names=names, numbered=True, semicolons=as_earlier)
+            return client_tables.load_tables(sources, **how)
+        return load_table(*sources, **how, is_alone=False)
 
 
 def choice(name: str, layout: w.Layout | dict, **keys) -> w.Dropdown:
@@ -162,13 +165,18 @@ class FileChooser(w.VBox):
         self.names.observe(self._renamed, "value")
         self._names = explained(self.names, WORDS["column names"]).add_class("fl-field")
         self._names.layout.display = "none"
+        self.encoding = choice("Encoding", {"width": "auto", "min_width": "0"}, options=ENCODINGS)
+        self.encoding.observe(self._decode_again, "value")
+        self._encoding = explained(self.encoding, WORDS["encoding"]).add_class("fl-field")
+        self._encoding.layout.display = "none"
+        self._undecoded: tuple[Files, str] | None = None   # files that need an encoding, and their title
         self.status, self.preview = Status(layout=wide), w.HTML(layout=wide)
         self.upload.on_msg(lambda _, message, pieces: self.status.guarded(lambda: self._receive(message, pieces)))
         self.go.on_click(lambda _: self._typed())
         path = w.HBox([self.path, self.go], layout=wide).add_class("fl-path")
         super().__init__([explained(self.upload, WORDS["your file"]),
                           explained(path, WORDS["a path"]).add_class("fl-field"),
-                          self._names, self.status, self.preview], layout=wide)
+                          self._encoding, self._names, self.status, self.preview], layout=wide)
         self.add_class("fl-chooser")
 
     def read(self, source: str | Path | bytes, name: str = "") -> None:
@@ -193,7 +201,15 @@ class FileChooser(w.VBox):
         self._show(Table.of(frame), frame, None, name)
 
     def _load(self, files: Files, title: str, names: list[str] | None = None) -> None:
-        table = files.load(names)
+        if self._undecoded and self._undecoded[0] != files._replace(encoding=None):
+            self._undecoded, self._encoding.layout.display = None, "none"
+        try:
+            table = files.load(names)
+        except NotUnicode as error:
+            if not self._undecoded:
+                self.encoding.value = None
+            self._undecoded, self._encoding.layout.display = (files._replace(encoding=None), title), None
+            raise BadInput(f"{error}, or choose its Encoding") from None
         self._show(table, table.frame, files, title, named=names is not None)
 
     def _show(self, table: Table, frame: pd.DataFrame, files: Files | None, name: str, named: bool = False) -> None:
@@ -225,6 +241,11 @@ class FileChooser(w.VBox):
         chosen = Files(client_tables.of_files(paths, files), [name for _, name in named.values()], Sources(named),
                        uploads=tuple(files))
         return self._load(chosen, client_tables.title(named))
+
+    def _decode_again(self, change) -> None:
+        if self._undecoded and change.new:
+            files, title = self._undecoded
+            self.status.work(lambda: self._load(files._replace(encoding=change.new), title), f"Reading {title} …")
 
     def _renamed(self, change) -> None:
         if (files := self.files) and self.table is not None:

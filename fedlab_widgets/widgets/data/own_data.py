@@ -133,12 +133,18 @@ class YourFile(w.VBox):
         if files and not files.undivided:
             earlier = partial(earlier_tables.of_file, files.sources[0])
         names = next(({"names": file["names"]} for file in table.files if file.get("names")), {})
+        names |= {"encoding": files.encoding} if files and files.encoding else {}
         undivided = files and partial(files.load, names.get("names"), as_earlier=True)
-        task = texts or ranked or from_table(lambda: table, earlier, how, name, keep, undivided=undivided)
+
+        def load(**as_earlier):
+            return files.load(names.get("names"), **as_earlier) if files and as_earlier else table
+
+        task = texts or ranked or from_table(load, earlier, how, name, keep, undivided=undivided)
         if files and ranked is None and texts is None:
             task = made_by(task, f"fl.from_file({files.path!r}, ", how | names, name)
         elif files and ranked is not None:
-            task = ranked.model_copy(update={"made_by": ranked.made_by.replace("(frame,", f"({files.path!r},", 1)})
+            source = f"({files.path!r}," + f" encoding={files.encoding!r}," * bool(files.encoding)
+            task = ranked.model_copy(update={"made_by": ranked.made_by.replace("(frame,", source, 1)})
         if files:
             read_from(task, files.location)
         self.uploads_in_use = [*files.uploads] if files else []

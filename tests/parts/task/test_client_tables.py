@@ -41,7 +41,7 @@ def test_files_of_any_form_give_the_task_of_the_joined_table(seed, tmp_path):
     due = fl.from_frame(whole, "ill", sensitive="sex", client="site", name="sites")
     assert fl.from_frame(frames, "ill", sensitive="sex", name="sites").sha256 == due.sha256
     for given in (tmp_path, paths, rng.sample(list(paths.values()), 3)):
-        task = fl.from_file(given, "ill", sensitive="sex", name="sites")
+        task = fl.from_file(given, "ill", sensitive="sex", name="sites", encoding="cp1252")
         assert task.clients == ("1.1", "1.10", "02") and task.sha256 == due.sha256
     schema = schema_of(task)
     again = [table_schema.features(table_schema.read(paths[name], schema), schema) for name in task.clients]

@@ -83,8 +83,8 @@ def test_stray_bytes_in_utf8_do_not_pass_in_silence(seed):
     rows = [HEADER, *ROWS[:rng.choice([3, 300])]]
     at, word = rng.randrange(1, len(rows)), rng.choice(["Genève", "O’Neil", "€uro", "Gießen"])
     rows[at] = [*rows[at][:2], "@", rows[at][3]]
-    _, said = read(text(rows).encode(rng.choice(["utf-8", "utf-8-sig"])).replace(b"@", word.encode("cp1252")))
-    assert "UTF-8" in said
+    with pytest.raises(fl.BadInput, match=rf"line {at + 1}\).*UTF-8"):
+        read(text(rows).encode(rng.choice(["utf-8", "utf-8-sig"])).replace(b"@", word.encode("cp1252")))
 
 
 @pytest.mark.parametrize("written", ["2021/08/13", "2021.8.13", "13 Aug 2021", "13-AUG-21", "August 13th, 2021",

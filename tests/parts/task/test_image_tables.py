@@ -66,7 +66,7 @@ def test_held_out_tables_may_be_files_of_any_form_or_frames(scans, tmp_path):
     (tmp_path / "a.csv").write_text("Scans of Zürich\n\n" + TABLE[:24].to_csv(sep=";", index=False), "cp1252")
     TABLE[30:][["ill", "scan"]].to_parquet(tmp_path / "b.parquet", index=False)
     tables = {"table": tmp_path / "a.csv", "validation": TABLE[24:30], "test": tmp_path / "b.parquet"}
-    task = fl.from_folder(scans, label="ill", **tables)
+    task = fl.from_folder(scans, label="ill", encoding="cp1252", **tables)
     assert sets_of(task) == SETS and "'scan'" in task.report.text()
 
 
