@@ -28,6 +28,7 @@ from .client_side import train_chunk
 from .communication import transfers
 from .execution import memory_check
 from .execution.executors import Executor, fitting
+from .execution.hook_seeds import HookSeeds
 from .metrics.evaluation import measure, readings, slow_readings
 from .metrics.personalised_tests import tests_always
 from .metrics.schedule import SLOW_METRICS_INTERVAL
@@ -123,7 +124,7 @@ class Forecast:
 
 def forecast(e: Experiment, device: str | None = None) -> Forecast:
     """The forecast of an experiment. Raises BadInput as `run` would."""
-    with one_thread():
+    with one_thread(), HookSeeds(e)("forecast"):
         world = world_on(e, device)
         plan = prepare(e, world)
         state, executor = begin(plan), fitting(world)[0].settled(world)
@@ -189,8 +190,9 @@ def _training(plan: Plan, state: RunState, executor: Executor, reports: float) -
     """Seconds of one round's client half: the first chunk really trains for a few looks at the clock."""
     e, world = plan.experiment, plan.world
     began, marks = _now(world), []
-    round = select(backend_for(plan, executor), state, executor.chunk)
-    piece, first = round.cohort, _now(world) - began
+    is_whole = runs_user_code(e.local, e.schedule)   # such code may count on seeing the whole cohort
+    round = select(backend_for(plan, executor), state, None if is_whole else executor.chunk)
+    piece, first = round.cohort[:executor.chunk], _now(world) - began
     if not len(piece):
         return 0.0
 
@@ -205,7 +207,7 @@ def _training(plan: Plan, state: RunState, executor: Executor, reports: float) -
     except Interrupted:   # each look came after the same number of steps: the rest is in proportion
         steps = float(e.local.steps_of(piece.sizes, world.shards.largest).max())
         whole = min(b - a for a, b in zip(marks, marks[1:], strict=False)) / e.local.steps_per_poll(world) * steps
-    return (first + whole) * max(reports, 1) / len(piece)
+    return (first / len(round.cohort) + whole / len(piece)) * max(reports, 1)
 
 
 def _now(world: World) -> float:

@@ -10,9 +10,11 @@ from types import ModuleType
 import numpy as np
 import pytest
 import torch
+from IPython.core.error import InputRejected
 from IPython.core.interactiveshell import InteractiveShell
 from traitlets.config import Config
 
+import fedlab_widgets as fl
 from fedlab_widgets.core.random import turns
 from fedlab_widgets.core.random.rng import seeded, seeded_around
 from fedlab_widgets.core.threads import Pool, aside, one_thread
@@ -116,6 +118,41 @@ def test_a_cell_gets_a_lock_whose_holder_waits_for_the_turn(cell):
 
     code = "aside(load); is_held.wait()\nwith seeded(7):\n    with lock: found += [*drawn, draw()]"
     assert cell(code, lock=lock, is_held=is_held, drawn=drawn, load=load) == stream(1, 2) + stream(7, 1)
+
+
+def test_a_cell_that_is_interrupted_while_it_waits_does_not_run(cell, monkeypatch):
+    is_inside, may_end, drawn = threading.Event(), threading.Event(), []
+
+    def train():
+        with seeded(1):
+            is_inside.set()
+            may_end.wait(60)
+            drawn.append(draw())
+
+    thread = aside(train)
+    is_inside.wait(60)
+    with monkeypatch.context() as patched, pytest.raises(InputRejected):
+        patched.setattr(turns._CHANGED, "wait", lambda _: signal.default_int_handler(signal.SIGINT, None))
+        cell(SEEDED_CELL)
+    may_end.set()
+    thread.join()
+    assert drawn == stream(1, 1) and cell(SEEDED_CELL) == stream(7, 1)
+
+
+def test_a_forecast_and_an_evaluation_leave_the_generators_and_show_hooks_the_whole_cohort(tmp_path):
+    class Pick(fl.Method):
+        def before(self, server):
+            server.clients = random.sample(list(server.clients), 3)
+
+    x, y = np.eye(40, 3), np.arange(40) % 2
+    task = fl.from_arrays(x, y, metrics={"accuracy": "accuracy", "drawn": lambda y, predictions: np.random.rand()})
+    net = torch.nn.Sequential(torch.nn.Linear(3, 2), torch.nn.Dropout())
+    e = fl.Experiment(task=task, net=net, partition=fl.IID(clients=4), method=Pick(), rounds=1)
+    run = fl.run(e, tmp_path / "run", progress=False)
+    seed_all(7)
+    e.forecast()
+    run.evaluate(x, y)
+    assert [draw()] == stream(7, 1)
 
 
 def test_a_thread_that_a_widget_starts_does_not_wait_for_a_cell_to_end(cell):

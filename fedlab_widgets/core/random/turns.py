@@ -162,9 +162,26 @@ def watch_cells() -> None:
         return
     shell.events.register("pre_run_cell", _begin_cell)
     shell.events.register("post_run_cell", _end_cell)
+    shell.ast_transformers.append(_Gate())
     for frame, _ in walk_stack(sys._getframe()):
         if frame.f_code is shell.run_code.__code__:  # a widget's callback is in no cell
             _begin_cell()
+    _wait_for_turn(party())
+
+
+class _Gate:
+    """Holds a cell back until it has the turn. After Ctrl-C in an event's callback, IPython would run it anyway."""
+
+    def visit[T](self, cell: T) -> T:
+        try:
+            if not _wait_for_turn(_NOTEBOOK, PATIENCE):
+                print("Waiting for the lab's code to take its next step; they share random numbers.", file=sys.stderr)
+                _wait_for_turn(_NOTEBOOK)
+        except KeyboardInterrupt:
+            from IPython.core.error import InputRejected
+
+            raise InputRejected("interrupted while waiting for the lab, so this cell did not run") from None
+        return cell
 
 
 def _begin_cell(*_: object) -> None:
@@ -172,9 +189,6 @@ def _begin_cell(*_: object) -> None:
     _claim(_NOTEBOOK, 1)
     if _THREAD.cells == 1:
         _look_when_awaiting()
-    if not _wait_for_turn(_NOTEBOOK, PATIENCE):
-        print("Waiting for the lab's code to reach its next batch, as it shares random generators.", file=sys.stderr)
-        _wait_for_turn(_NOTEBOOK)
 
 
 def _end_cell(*_: object) -> None:

@@ -17,6 +17,7 @@ from ...core.user_code import client_state
 from ...core.user_code.signatures import accepts
 from ...core.user_code.user_function import UserFunction
 from ...core.world import World
+from ..method.observed_steps import ObservedSteps
 from .base import Local
 from .client import Client, Values, checked_weights, returned_metrics
 from .client_batches import ClientBatches, ClientLoader
@@ -87,7 +88,7 @@ class TrainingFunction(UserFunction, Local):
         loader = ClientLoader(ClientBatches(world, client.id, keys[0], self.batch_size(world), tamper, stop))
         model = world.module(start[0], train=True, share_frozen=False)
         own = net_of(model, client.id)
-        with torch.enable_grad():
+        with torch.enable_grad(), ObservedSteps(()):   # at which a lab gives way to a cell
             returned = self.call(own, loader, client) if len(loader) else None
         end = checked_weights(world, model, self.title)
         loss, metrics = returned_metrics(None if returned is own else returned, start, self.title)

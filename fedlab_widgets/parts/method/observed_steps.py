@@ -13,6 +13,8 @@ from torch import Tensor
 from torch.optim.optimizer import Optimizer, register_optimizer_step_pre_hook
 from torch.utils.hooks import RemovableHandle
 
+from ...core.random import turns
+
 RULE_OPTIONS = ("momentum", "dampening", "nesterov", "betas", "eps", "amsgrad", "weight_decay", "maximize")
 _OBSERVER: ContextVar[ObservedSteps | None] = ContextVar("observed steps", default=None)
 
@@ -78,3 +80,4 @@ class ObservedSteps:
 def _record(optimiser: Optimizer, *_: Any) -> None:
     if (observer := _OBSERVER.get()) is not None:
         observer.add(optimiser)
+        turns.poll()   # a function that takes full batches does not return to its loader

@@ -67,7 +67,8 @@ def evaluate(model: FinalModel, e: Experiment, x: Any, y: Any, group: Any) -> di
             scores.add(prediction[:size], targets[rows], weighted, None if offsets is None else offsets[rows])
     if samples != len(targets):
         raise BadInput(f"y has {len(targets):,} values for {samples:,} samples; pass one for each sample")
-    return scores.values() | {"loss": scores.summed_loss / scores.samples}
+    with seeded(0):  # a metric may draw, as a bootstrap does
+        return scores.values() | {"loss": scores.summed_loss / scores.samples}
 
 
 def _without_samples(task: Supervised, model: FinalModel, shape: tuple[int, ...]) -> Data:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import threading
+import time
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
@@ -17,6 +19,7 @@ from ...runs.run import Run
 from ..state.lab_state import LabState
 
 Watched = tuple[traitlets.HasTraits, str]  # a trait, by its owner and name
+LONGEST_POLL = 11.0  # seconds between two looks of a cell that only waits
 
 
 class StateTrait(traitlets.TraitType):
@@ -54,6 +57,7 @@ class Notifier:
         self._loop: asyncio.AbstractEventLoop | None = None
         with suppress(RuntimeError):
             self._loop = asyncio.get_running_loop()
+        self._polled = -math.inf
         self._announced: dict[Watched, Any] = {}
         self._stale: deque[Watched] = deque()
         self._runs: deque[tuple[Run | None, Run]] = deque()  # changes of `run`, of which none may be skipped
@@ -88,16 +92,22 @@ class Notifier:
         """Whether the lab trains, or has a run to announce. This delivers, since a cell that polls blocks the loop."""
         if threading.get_ident() != self._thread:
             return self._state.is_busy
-        turns.give_way()
+        self._let_it_train()
         self.deliver()
         with self._state.mutex:
             return self._state.is_busy or bool(self._runs)
 
     def run(self) -> Run | None:
-        """The selected run. A cell may poll it, so training that waits for that cell can work meanwhile."""
-        if self._state.is_training:
-            turns.give_way()
+        """The selected run, which a cell may poll too."""
+        self._let_it_train()
         return self._state.run
+
+    def _let_it_train(self) -> None:
+        """Training that waits for a polling cell gets about as much time as that has had since it last looked."""
+        if threading.get_ident() == self._thread and self._state.is_busy:
+            pause = time.monotonic() - self._polled
+            turns.give_way(pause if turns.SLICE < pause < LONGEST_POLL else turns.SLICE)
+            self._polled = time.monotonic()
 
     def _note_run(self, _: object) -> None:
         run = None if self._state.is_training else self._state.run
