@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 TRIAL_BATCH = 4
 # The fields of a world that hold a fast path, or None. Each is valid for one model, and the explicit forward and
-# backward passes also for one loss. `stacks` and `stacking` only say how clients are batched.
+# backward passes also for one loss. `stacks`, `stacking` and `lanes` only say how clients are batched.
 EXPLICIT_PASSES = ("chain", "traced", "weighted_passes", "evaluation_paths")
 FAST_PATHS = (*EXPLICIT_PASSES, "channels_last")
 
@@ -79,9 +79,10 @@ class World:
     reshapes_views: bool = False          # whether it then needs `reshape` in place of `view`
     trains_all_statistics: bool = False   # pretrained running statistics too, as in some stored runs
     half: torch.dtype = torch.bfloat16
-    # On a GPU or under DP-SGD, clients on the plain path may still be stacked; `obstacle` says why they are not.
+    # Under DP-SGD, clients on the plain path may still be stacked.
     stacking: Literal["", "by default", "on request"] = ""
-    obstacle: str = ""
+    lanes: bool = False                   # whether clients' modules run side by side, as CUDA graphs
+    obstacle: str = ""                    # why there is neither of these
     private_by: str = ""                  # the name of the run's privacy mechanism, if it has one
     max_chunk: int | None = None          # the clients of a round or of a core, or as many as have room for their steps
     # If the data change over rounds: their current phase, and all of them before any change.
@@ -177,7 +178,7 @@ class World:
 
     def as_plain(self, why: str) -> World:
         """The same world without any fast path."""
-        return self._without(FAST_PATHS, plain=True, stacks=False, stacking="", obstacle=why,
+        return self._without(FAST_PATHS, plain=True, stacks=False, stacking="", lanes=False, obstacle=why,
                              why=self.why if self.plain else why)
 
     def with_plain_training(self, why: str) -> World:
@@ -262,7 +263,7 @@ class World:
     @property
     def unoptimised(self) -> bool:
         """Whether the module runs exactly as it was written."""
-        has_passes = self.traced or self.stacking or self.weighted_passes or self.evaluation_paths
+        has_passes = self.traced or self.stacking or self.lanes or self.weighted_passes or self.evaluation_paths
         return self.plain and self.channels_last is None and not has_passes
 
     @property

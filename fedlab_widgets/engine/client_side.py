@@ -15,7 +15,7 @@ from ..core.stages import ModelState, Point
 from ..core.types import Cohort, PartState, Payload, RunState, Stop
 from ..core.user_code.user_errors import located
 from ..parts.local.plain_loop import train_locally
-from ..parts.local.stacked_loop import Stackable
+from ..parts.local.traced_rounds import Stackable
 from .communication import wire
 from .metrics.answers import client_answers
 from .model import buffers
@@ -55,7 +55,7 @@ def _train_chunk(round: Round) -> ClientResults:
     start, mine = round.run(Point.START, ModelState(buffers.start_models(plan, state, ids),
                                                     state.memory["local"].at_clients(ids)))
     local = plan.local_training
-    train = cast(Stackable, local).train_stacked if world.stacking else partial(train_locally, local)
+    train = cast(Stackable, local).train_stacked if world.stacking or world.lanes else partial(train_locally, local)
     # Removing a client renumbers the others. With known keys, their other batches would show that.
     keys = world.private_keys("training", cohort.round, ids)
     trained = train(world, start, cohort, mine, keys, plan.tamper(cohort), round.stop)

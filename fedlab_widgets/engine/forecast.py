@@ -11,6 +11,7 @@ import torch
 
 from ..core import client_table
 from ..core.accounting.accountant import relation_text
+from ..core.data.device_copies import wait_for
 from ..core.errors import BadInput
 from ..core.spec.guarantee import SEEDED
 from ..core.spec.part import parts_in
@@ -26,7 +27,7 @@ from .backends import backend_for
 from .build_world import world_on
 from .client_side import train_chunk
 from .communication import transfers
-from .execution import memory_check
+from .execution import hardware, memory_check
 from .execution.executors import Executor, fitting
 from .execution.hook_seeds import HookSeeds
 from .metrics.evaluation import measure, readings, slow_readings
@@ -138,6 +139,8 @@ def forecast(e: Experiment, device: str | None = None) -> Forecast:
                 seconds = e.rounds * training + _reading(plan, state)
         except FloatingPointError as end:   # the run would end so in its first round
             raise BadInput(str(end) or divergence_message(e, 1)) from None
+        finally:
+            hardware.release(world.device)
     sizes, exact = expected_bytes(plan, state)
     stops_early = e.evaluate.patience is not None or e.evaluate.target is not None
     exact = exact and not stops_early and not _depends_on_user_code(plan)
@@ -212,8 +215,7 @@ def _training(plan: Plan, state: RunState, executor: Executor, reports: float) -
 
 def _now(world: World) -> float:
     """The time, once a GPU has done what it was asked for."""
-    if world.device.type == "cuda":
-        torch.cuda.synchronize(world.device)
+    wait_for(world.device)
     return time.perf_counter()
 
 

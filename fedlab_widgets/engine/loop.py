@@ -9,6 +9,7 @@ from ..core.events import Event, Failed, RoundEnded, Stopped
 from ..core.types import Interrupted, RunState, Stop, never
 from .completed import Completed
 from .driver import Driver
+from .execution import hardware
 from .execution.retries import Abandoned
 from .metrics.background import BackgroundMetrics
 from .metrics.early_stopping import Monitor
@@ -47,7 +48,10 @@ def rounds(
         Every event, with the state where a checkpoint may be written. The last is `Stopped` or `Failed`.
     """
     driver = Driver(plan, state, executor, stop)
-    yield from _Loop(driver, settings or {}, known, observe).run()
+    try:
+        yield from _Loop(driver, settings or {}, known, observe).run()
+    finally:
+        hardware.release(plan.world.device)
 
 
 class _Loop:

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 import psutil
+import torch
 
 from ..core.errors import DiskProblem
 from ..core.events import Event, Failed, RoundEnded, Stopped
@@ -29,7 +30,7 @@ from ..core.tensor_file import PIECE
 from ..core.types import RunState, Stop, never
 from ..core.user_code.user_errors import UserFrames
 from ..core.user_code.user_objects import runs_user_code
-from ..engine.build_world import _rows, forget_worlds, pick_device
+from ..engine.build_world import _rows, device_for, forget_worlds
 from ..engine.execution.executors import Executor
 from ..engine.samples import features
 from ..engine.workers import inside, pool
@@ -97,14 +98,14 @@ class Runs:
         cluster = cast("Ray", self.executor) if self.executor and self.executor.is_cluster else None
         count = cluster.slots() if cluster else workers or processors()
         wanted = bool(cluster or workers)
-        may = wanted or not getattr(self.executor, "workers", None) and pick_device(self.device).type == "cpu"
+        may = wanted or not getattr(self.executor, "workers", None)
         may = may and not (self.executor and self.executor.remote)   # only this process is connected to the sites
         while waiting:
             # With few runs and many workers, it is better to spread the clients of each run.
             if may and wanted and count > 1 and len(waiting) >= max(2, count / 2):
                 may = False
                 try:
-                    self._spread(waiting, min(count, len(waiting)), cluster)
+                    self._spread(waiting, min(count, len(waiting)), cluster, is_asked=bool(cluster or workers))
                 except StaysHere as why:
                     if cluster or workers:
                         warnings.warn(f"the remaining runs are trained one after the other, because {why}. Results are "
@@ -122,11 +123,14 @@ class Runs:
             least = pool.PAYS * (1 if runs_user_code(*parts_in(job.base)) else 4)
             wanted = wanted or saved * len(waiting) > least
 
-    def _spread(self, waiting: deque[Job], count: int, cluster: Ray | None) -> None:
+    def _spread(self, waiting: deque[Job], count: int, cluster: Ray | None, is_asked: bool) -> None:
         """Train the jobs and remove them, until `stop`. Raises StaysHere, with the unfinished ones still waiting."""
         refuse_patches()
-        device = pick_device("cpu" if cluster else self.device)
         bases = [*{id(job.base): job.base for job in waiting}.values()]
+        devices = (device_for(base, "cpu" if cluster else self.device) for base in bases)
+        device = next((each for each in devices if each.type != "cpu"), torch.device("cpu"))
+        if device.type != "cpu" and not is_asked:
+            raise StaysHere("they would share a GPU")
         rows = arrays.rows_behind(part for base in bases for part in parts_in(base))
         shipment = Shipment([base for base in bases if runs_user_code(*parts_in(base))],
                             [*bases, *(array for _, named in rows for array in named.values())])

@@ -13,6 +13,7 @@ from ..core.errors import BadInput
 from ..core.user_code.module_copy import first_changed
 from ..core.user_code.module_settings import changed_setting, settings_of
 from ..core.user_code.recurrent import set_cudnn_hooks
+from ..core.user_code.token_check import set_token_hooks
 from ..engine.completed import Completed
 from ..engine.plan import Plan
 
@@ -55,6 +56,7 @@ class RoundResult:
         """The global model after the round, in eval mode, on the run's device. Local layers have initial values."""
         model = self._world.module(self._model, share_frozen=False)
         set_cudnn_hooks(model, False)   # it may be pickled or scripted
+        set_token_hooks(model, False)
         return model
 
     def _model_change(self) -> str:

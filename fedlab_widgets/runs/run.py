@@ -863,7 +863,7 @@ def run(
         out: The run's folder; by default `./runs/<time>-<name>`. A new one is prepared as a hidden `.draft-…` folder
             and then renamed, so it must not exist, even as an empty folder. A later run removes abandoned drafts.
         executor: `fl.Stacked()`, `fl.OneByOne()` or `fl.Ray()`. By default it is chosen to suit the model.
-        device: "auto", "cpu", "cuda:0", ….
+        device: "cpu", "cuda:0", …, or "auto" for the first GPU that works, unless the run is faster on the CPU.
         seeds: The number of runs, with seeds seed, seed + 1, …, each in a subfolder of `out`.
         progress: Show a progress bar; by default in a terminal or notebook. A log file gets a line every minute.
         stop: A function that is polled between chunks of clients and every few steps. Returning True stops the run.

@@ -50,7 +50,7 @@ def test_the_interval_follows_the_multiplications_of_the_model():
         return nn.Sequential(*layers, nn.Flatten(), nn.Linear(width, 2))
 
     small, large = (planned(standard(torch.ones(700, 1, 22, 22), net=net(width))) for width in (4, 64))
-    assert interval._multiplications(small.world) == 20**2 * 40 + 18**2 * 148 + 10
+    assert interval.multiplications(small.world) == 20**2 * 40 + 18**2 * 148 + 10
     assert (small.evaluation_interval, large.evaluation_interval) == (1, 4)  # 3.7e9 multiplications
 
 

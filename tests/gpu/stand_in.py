@@ -11,6 +11,7 @@ import threading
 import weakref
 from collections import Counter
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from types import SimpleNamespace
 from unittest import mock
 
@@ -20,11 +21,12 @@ from torch import Tensor
 from torch.utils._python_dispatch import TorchDispatchMode
 
 from fedlab_widgets.contracts import toy
+from fedlab_widgets.core.fast import lanes
 from fedlab_widgets.core.user_code import user_errors
-from fedlab_widgets.engine import build_world
+from fedlab_widgets.engine import build_world, device_choice
 from fedlab_widgets.engine.execution import hardware
 
-from . import torch_patches
+from . import graphs, torch_patches
 from .torch_patches import DeviceGenerator, OnCard
 
 WAITS = {"_local_scalar_dense", "equal", "nonzero", "_unique2", "unique_dim", "unique_consecutive", "masked_select",
@@ -49,9 +51,10 @@ class Card(TorchDispatchMode):
         after: `after(operator name, result) -> result`, to imitate other rounding or a failing kernel.
         count: The number of GPUs.
         kind: "cuda", or "mps" for an Apple GPU, which refuses float64.
+        takes_small_runs: Whether device="auto" chooses it for the small runs of tests, which otherwise stay on the CPU.
 
     Attributes:
-        counts: launches, waits, uploads, bytes_up and bytes_down, of all GPUs together.
+        counts: launches, replays, waits, uploads, bytes_up and bytes_down, of all GPUs together.
         places: (kind of count, "file:line" in the package) -> count.
         operators, launches_on: Launches by operator name, and by GPU index.
         unordered: The operators that ran and have no deterministic kernel.
@@ -63,14 +66,14 @@ class Card(TorchDispatchMode):
         return False
 
     def __init__(self, name="Tesla T4", memory=15 * 10**9, capability=(7, 5), tf32=False, trace=False, after=None,
-                 count=1, kind="cuda"):
+                 count=1, kind="cuda", takes_small_runs=True):
         super().__init__()
         self.name, self.memory, self.capability, self.tf32, self.trace = name, memory, capability, tf32, trace
-        self.after, self.count, self.kind = after, count, kind
+        self.after, self.count, self.kind, self.takes_small_runs = after, count, kind, takes_small_runs
         self.counts, self.places, self.operators, self.launches_on = Counter(), Counter(), Counter(), Counter()
         self.unordered, self.used_on, self.peak = set(), Counter(), 0
         self.generators = [DeviceGenerator.default(torch.device(kind, i)) for i in range(count)]
-        self.generator = self.generators[0]
+        self.generator, self.is_lost = self.generators[0], False
         self._live, self._pinned, self._thread = {}, weakref.WeakSet(), threading.local()
 
     @property
@@ -88,10 +91,14 @@ class Card(TorchDispatchMode):
             stack.callback(_clear_caches)
             stack.enter_context(torch_patches.installed(self))
             stack.enter_context(self._cuda() if self.kind == "cuda" else self._mps())
+            stack.enter_context(graphs.patched())
+            if self.takes_small_runs:
+                stack.enter_context(mock.patch.object(device_choice, "is_small", lambda experiment: False))
             stack.enter_context(mock.patch.object(toy, "CARD", f"{self.kind}:0"))
             is_user_code = user_errors.is_user_code   # the stand-in's frames replace those of torch's C++ code
+            own = __name__, torch_patches.__name__, graphs.__name__
             stack.enter_context(mock.patch.object(user_errors, "is_user_code", lambda module: is_user_code(module)
-                                                  and module not in (__name__, torch_patches.__name__)))
+                                                  and module not in own))
             run = threading.Thread.run
 
             def run_with_card(thread):
@@ -145,7 +152,7 @@ class Card(TorchDispatchMode):
         return mock.patch.multiple(
             torch.cuda, is_available=lambda: True, device_count=lambda: self.count, current_device=self.index,
             init=lambda: None, _lazy_init=lambda: None, empty_cache=lambda: None, set_device=select,
-            _exchange_device=select, _maybe_exchange_device=select, is_current_stream_capturing=lambda: False,
+            _exchange_device=select, _maybe_exchange_device=select,
             synchronize=lambda device=None: self.record("waits"), get_device_name=lambda device=None: self.name,
             get_device_capability=lambda device=None: self.capability,
             get_device_properties=lambda device=None: properties,
@@ -168,6 +175,11 @@ class Card(TorchDispatchMode):
             yield
 
     def record(self, kind, amount=1):
+        if graph := graphs.recording():
+            if kind == "waits":
+                graph.is_spoilt = True
+                raise RuntimeError("CUDA error: operation not permitted when stream is capturing")
+            return
         self.counts[kind] += amount
         if self.trace:
             frame = sys._getframe(1)
@@ -175,6 +187,10 @@ class Card(TorchDispatchMode):
                 frame = frame.f_back
             file = frame and frame.f_code.co_filename.rpartition("fedlab_widgets/")[2]
             self.places[kind, f"{file}:{frame.f_lineno}" if frame else "elsewhere"] += amount
+
+    def launch(self, kernel, operands):
+        """Run `kernel()`, which reads these CPU tensors, as a part of any graph that is being recorded."""
+        return graph.add(kernel, operands) if (graph := graphs.recording()) else kernel()
 
     def __torch_dispatch__(self, func, kinds, args=(), kwargs=None):
         return self.call(func, args, kwargs or {})
@@ -206,7 +222,7 @@ class Card(TorchDispatchMode):
         if target.type == self.kind:
             target = torch.device(self.kind, self.index(target))
         self._check(func, name, args, kwargs, on_gpu, on_cpu, target)
-        out = self._compute(func, name, plain, options, target)
+        out = self.launch(partial(self._compute, func, name, plain, options, target), (plain, options))
         out = self.after(name, out) if self.after else out
         if torch.Tag.inplace_view in func.tags and name != "set_":
             args[0].follow_shape()
@@ -310,6 +326,10 @@ class Card(TorchDispatchMode):
                                    f"{' and '.join(sorted(map(str, devices)))} ({name})")
         if name in ("mm", "bmm", "mv", "addmm", "baddbmm", "dot") and not on_gpu[0].is_floating_point():
             raise NotImplementedError(f'"{name}_cuda" not implemented for {on_gpu[0].dtype}')
+        if name in ("embedding", "_embedding_bag"):
+            self.is_lost |= bool(((args[1].held < 0) | (args[1].held >= len(args[0]))).any())
+        if self.is_lost:   # as after any failed assertion in a kernel
+            raise torch.AcceleratorError("CUDA error: device-side assert triggered")
         if name in WAITS:
             self.record("waits")
         if name in UNORDERED and on_gpu[0].is_floating_point():
@@ -333,6 +353,8 @@ def _clear_caches():
     """Forget the tensors on a GPU, and the answers to whether there is one."""
     build_world.forget_worlds()
     hardware._WORKING.clear()
+    lanes._CURRENT.clear()
+    lanes._stream.cache_clear()
     checks = sys.modules.get("transformers.utils.import_utils")
     for name, function in vars(checks).items() if checks else ():
         if hasattr(function, "cache_clear") and any(word in name for word in ("cuda", "mps", "gpu", "tf32")):

@@ -1,11 +1,10 @@
-"""On a GPU, clients with Dropout or BatchNorm are stacked, and equal plain PyTorch.
+"""On a GPU, the explicit passes and DP-SGD stack clients with Dropout, and equal plain PyTorch.
 
 The stand-in's dropout draws what `bernoulli_` does, so here the masks equal the plain path's too. A real GPU's differ.
 """
 
 from dataclasses import replace
 
-import numpy as np
 import pytest
 import torch
 from torch import nn
@@ -14,7 +13,7 @@ from torch.nn import functional as F
 import fedlab_widgets as fl
 from fedlab_widgets.core import plain_path
 from fedlab_widgets.core.fast.sample_masks import drawn
-from fedlab_widgets.core.fast.stacked_module import SeededDropout, StackedModule
+from fedlab_widgets.core.fast.seeded_dropout import SeededDropout
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.model import fast_path_checks
@@ -26,127 +25,16 @@ from fedlab_widgets.parts.local.task_gradients import TaskGradients
 from fedlab_widgets.runs.preparation import ready
 from fedlab_widgets.runs.run_settings import settings
 
+from .small_models import METHODS, SIZES, WITH_STATE, Applying, dropout_only, experiment, frozen, trained, untraceable
+
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
-SIZES = (6, 5, 3, 6)   # in batches of 4, the last batches have 2, 1, 3 and 2 samples
-SGD = fl.SGD(batch=4)
 
 
-def experiment(net, local=SGD, sizes=SIZES, task=None, **fields):
-    generator = torch.Generator().manual_seed(0)
-    x, y = torch.randn(sum(sizes), 1, 4, 4, generator=generator), torch.arange(sum(sizes)) % 3
-    client = torch.arange(len(sizes)).repeat_interleave(torch.tensor(sizes))
-    task = fl.from_arrays(x, y, client=client, test=(x[:4], y[:4]), validation=0, **task or {})
-    with torch.random.fork_rng(devices=[]):
-        torch.manual_seed(0)
-        net = net()
-    return fl.Experiment(task=task, net=net, local=local, **{"precision": "float64", "rounds": 2} | fields)
-
-
-def trained(plan, executor, rounds=1):
-    """The model, client state and losses after some rounds."""
-    state, values = begin(plan), {}
-    for round in range(rounds):
-        state, events = run_round(plan, state, executor, never)
-        values[f"loss {round}"] = torch.tensor(events[-1].train_loss, dtype=torch.float64)
-    tables = {f"{slot} {name}": table for slot, memory in state.memory.items() for name, table in memory.own.items()}
-    values |= {name: table.gather(torch.arange(plan.world.clients)).cpu() for name, table in tables.items()}
-    values |= {name: value.cpu() for name, value in plan.world.layout.state(state.model).items()}
-    return values
-
-
-def assert_equals_plain(e, rounds=1, tolerance=1e-9, device="cuda", way="vmap"):
-    plan, executor = ready(e, None, device)
+def assert_equals_plain(e, rounds=1, tolerance=1e-9, device="cuda", way="vmap", executor=None):
+    plan, executor = ready(e, executor, device)
     assert (executor.way, executor.chunk) == (way, len(SIZES)), plan.world.obstacle
     expected = trained(replace(plan, world=plan.world.as_plain("")), fl.OneByOne(plain=True), rounds)
     torch.testing.assert_close(trained(plan, executor, rounds), expected, rtol=tolerance, atol=tolerance)
-
-
-class Applying(nn.Module):
-    """`function(self, features [B, 6])` between two linear layers."""
-
-    def __init__(self, function, **layers):
-        super().__init__()
-        self.first, self.last, self.function = nn.Linear(16, 6), nn.Linear(6, 3), function
-        self.register_buffer("level", torch.zeros(()))
-        for name, layer in layers.items():
-            self.add_module(name, layer)
-
-    def forward(self, x):
-        return self.last(self.function(self, self.first(x.flatten(1))))
-
-
-def cnn(*middle):
-    middle = middle or (nn.BatchNorm2d(2), nn.Dropout2d(0.3))
-    return nn.Sequential(nn.Conv2d(1, 2, 3), *middle, nn.Tanh(), nn.Flatten(), nn.Dropout(0.25), nn.Linear(8, 3))
-
-
-def dropout_only():
-    return cnn(nn.Dropout2d(0.3))
-
-
-def untraceable():
-    return cnn(nn.Dropout2d(0.3), nn.Softsign())
-
-
-def frozen():
-    norm = nn.BatchNorm2d(2)
-    norm.running_mean += 0.5
-    return cnn(norm.requires_grad_(False).eval())
-
-
-def in_place(model, h):
-    F.dropout(h, 0.4, model.training, inplace=True)
-    return F.dropout1d(h.view(-1, 3, 2), 0.2, model.training).flatten(1)
-
-
-def assigning(model, h):
-    if model.training:
-        model.level = 0.5 * model.level + h.detach().mean()
-    return h - model.level
-
-
-MODELS = {
-    "cumulative": lambda: cnn(nn.BatchNorm2d(2, momentum=None)), "frozen": frozen,
-    "no affine or statistics": lambda: cnn(nn.BatchNorm2d(2, affine=False, track_running_stats=False)),
-    "needs two samples": lambda: Applying(lambda m, h: m.norm(m.norm(h).tanh()), norm=nn.BatchNorm1d(6)),
-    "functional": lambda: Applying(in_place), "assigns a buffer": lambda: Applying(assigning),
-    "weight dropout": lambda: Applying(lambda m, h: h @ F.dropout(m.first.weight[:, :6], 0.5, m.training)),
-    "attention": lambda: Applying(lambda m, h: m.attend(*[h.view(-1, 3, 2)] * 3)[0].flatten(1),
-                                  attend=nn.MultiheadAttention(2, 2, 0.3, batch_first=True)),
-    "fused attention": lambda: Applying(
-        lambda m, h: m.attend(*[h.view(-1, 3, 2)] * 3, need_weights=False)[0].flatten(1),
-        attend=nn.MultiheadAttention(2, 2, 0.3, batch_first=True))}
-METHODS = {
-    "epochs": {"local": fl.SGD(batch=4, epochs=2, momentum=0.9, weight_decay=0.1, clip=0.5, stragglers=0.5)},
-    "steps, FedProx, label flipping": {"local": fl.SGD(batch=4, steps=3, correct=fl.Proximal(mu=0.5)),
-                                       "attack": fl.LabelFlip(malicious=(0, 3))},
-    "full batches": {"local": fl.SGD(batch=None)},
-    "class weights": {"task": {"loss": nn.CrossEntropyLoss(torch.tensor([1.0, 2.0, 5.0]))}}}
-WITH_STATE = {
-    "SCAFFOLD": {"local": fl.SGD(batch=4, correct=fl.ControlVariate()), "aggregate": fl.Mean(weights="uniform")},
-    "FedBN, kept momentum": {"local": fl.SGD(batch=4, momentum=0.5, keep_momentum=True),
-                             "distribute": fl.LocalLayers(layers=["@norm"])},
-    "AdamW": {"local": fl.AdamW(batch=4, steps=2, eps=1e-3, clip=0.5, keep=True)},
-    "Adam": {"local": fl.Adam(batch=4, eps=1e-3, weight_decay=0.1, correct=fl.Proximal())}}
-
-
-@pytest.mark.parametrize("name", [
-    "cumulative", "needs two samples", "functional", "assigns a buffer", "fused attention",
-    pytest.param("frozen", marks=pytest.mark.release), pytest.param("attention", marks=pytest.mark.release),
-    pytest.param("no affine or statistics", marks=pytest.mark.release),
-    pytest.param("weight dropout", marks=pytest.mark.release)])
-def test_models_equal_plain_pytorch(gpu, name):
-    with gpu():
-        assert_equals_plain(experiment(MODELS[name]), rounds=1 + (name == "cumulative"))
-
-
-@pytest.mark.parametrize("name", [
-    "epochs", "steps, FedProx, label flipping", "FedBN, kept momentum", "AdamW",
-    pytest.param("full batches", marks=pytest.mark.release), pytest.param("class weights", marks=pytest.mark.release),
-    pytest.param("SCAFFOLD", marks=pytest.mark.release), pytest.param("Adam", marks=pytest.mark.release)])
-def test_methods_equal_plain_pytorch(gpu, name):
-    with gpu():
-        assert_equals_plain(experiment(cnn, **(METHODS | WITH_STATE)[name]), rounds=1 + (name in WITH_STATE))
 
 
 @pytest.mark.parametrize("fields", [
@@ -155,7 +43,7 @@ def test_methods_equal_plain_pytorch(gpu, name):
     ids=["sgd", "class weights", "adam", "dp"])
 def test_the_explicit_pass_with_dropout_equals_plain_pytorch(gpu, fields):
     with gpu():
-        assert_equals_plain(experiment(dropout_only, **fields), way="fused")
+        assert_equals_plain(experiment(dropout_only, **fields), way="fused", executor=fl.Stacked(way="fused"))
 
 
 def test_many_samples_are_shuffled_alike_on_the_gpu(gpu, monkeypatch):
@@ -165,11 +53,10 @@ def test_many_samples_are_shuffled_alike_on_the_gpu(gpu, monkeypatch):
     assert card.operators["sort"]
 
 
-@pytest.mark.parametrize("kind, precision, tolerance", [("mps", "float32", 1e-4), ("cuda", "fp16-mixed", 0.005)])
-def test_other_precisions(gpu, kind, precision, tolerance):
-    with gpu(kind=kind):
-        e = experiment(cnn, fl.Adam(batch=4, eps=1e-2) if kind == "mps" else SGD, precision=precision)
-        assert_equals_plain(e, tolerance=tolerance, device=kind)
+def test_an_apple_gpu_has_the_explicit_pass(gpu):
+    with gpu(kind="mps"):
+        e = experiment(dropout_only, fl.Adam(batch=4, eps=1e-2), precision="float32")
+        assert_equals_plain(e, tolerance=1e-4, device="mps", way="fused")
 
 
 @pytest.mark.parametrize("options", [
@@ -186,55 +73,23 @@ def test_attention_equals_the_fused_function(options):
     torch.testing.assert_close(*results)
 
 
-@pytest.mark.parametrize("net, local", [
-    (cnn, SGD), (untraceable, fl.PrivateSGD(batch=2, steps=2, noise_multiplier=1.0, secret_noise=False))],
-    ids=["sgd", "dp"])
-def test_results_do_not_depend_on_the_chunk(gpu, net, local):
+PRIVATE = fl.PrivateSGD(batch=2, steps=2, noise_multiplier=1.0, secret_noise=False)
+
+
+def test_results_do_not_depend_on_the_chunk(gpu):
     with gpu():
-        plan, executor = ready(experiment(net, local), None, "cuda")
+        plan, executor = ready(experiment(untraceable, PRIVATE), None, "cuda")
         torch.testing.assert_close(trained(plan, executor), trained(plan, fl.Stacked(3, "vmap")), rtol=0, atol=1e-12)
 
 
-def drawing(function):
-    return {"net": lambda: Applying(lambda m, h: F.dropout(function(h), 0.1, m.training))}
-
-
-@pytest.mark.parametrize("fields", [
-    drawing(lambda h: h + torch.randn_like(h)), drawing(lambda h: h * np.random.rand()),
-    drawing(lambda h: h if h.sum() > 0 else -h), drawing(lambda h: F.alpha_dropout(h, 0.2, True)),
-    {"net": cnn, "local": fl.SGD(correct=fl.SharpnessAware())}, {"net": dropout_only, "local": fl.HeadThenBody()}],
-    ids=["noise", "numpy", "branch", "alpha dropout", "second pass", "other training"])
-def test_anything_else_runs_in_plain_pytorch_with_a_reason(gpu, fields):
+@pytest.mark.parametrize("function", [lambda h: h + torch.randn_like(h), lambda h: h if h.sum() > 0 else -h],
+                         ids=["noise", "branch"])
+def test_what_vmap_cannot_batch_runs_in_plain_pytorch_with_a_reason(gpu, function):
     with gpu():
-        plan, executor = ready(experiment(**fields), fl.Stacked(), "cuda")
+        e = experiment(lambda: Applying(lambda m, h: F.dropout(function(h), 0.1, m.training)), PRIVATE)
+        plan, executor = ready(e, fl.Stacked(), "cuda")
         used = settings(plan, executor)
     assert used["path"] == "plain" and plan.world.obstacle and plan.world.obstacle in used["why"]
-
-
-def test_a_subclass_that_redefines_training_is_not_stacked_like_its_base(gpu):
-    with gpu():
-        plan, executor = ready(experiment(cnn, fl.PaidLabels(batch=4, checks=2)), None, "cuda")
-        expected = trained(replace(plan, world=plan.world.as_plain("")), fl.OneByOne(plain=True))
-        torch.testing.assert_close(trained(plan, executor), expected)
-
-
-def test_the_trial_rejects_wrong_statistics(gpu, monkeypatch):
-    gradient = StackedModule.gradient
-    monkeypatch.setattr(StackedModule, "gradient", lambda self, w, buffers, *rest: gradient(
-        self, w, {name: values.clone() for name, values in buffers.items()}, *rest))
-    with gpu():
-        assert not world_of(experiment(cnn), torch.device("cuda", 0)).stacking
-
-
-def test_a_failure_in_the_first_round_falls_back_to_plain_pytorch(gpu, monkeypatch):
-    def failing(*_):
-        raise RuntimeError("no kernel")
-
-    monkeypatch.setattr(fl.SGD, "train_stacked", failing)
-    with gpu():
-        events = list(fl.stream(experiment(cnn, rounds=1), device="cuda"))
-    assert [event.settings["path"] for event in events if type(event).__name__ == "Started"] == ["vmap", "plain"]
-    assert events[-1].reason == "finished"
 
 
 def test_the_choice_of_path(gpu, monkeypatch):
@@ -243,23 +98,12 @@ def test_the_choice_of_path(gpu, monkeypatch):
         assert ("stacked" in used["why"]) == (used["path"] == "vmap")
         return used["path"]
 
-    e = experiment(cnn)
+    e = experiment(untraceable, PRIVATE)
     assert choice(fl.Stacked(), "cpu") != "vmap"
     with gpu():
         assert choice(fl.OneByOne()) == "plain"
         monkeypatch.setattr(fast_path_checks, "MOST_PARAMETERS", 10)
         assert (choice(), choice(fl.Stacked())) == ("plain", "vmap")
-
-
-@pytest.mark.release
-@pytest.mark.parametrize("executor, path", [(None, "vmap"), (fl.OneByOne(), "plain")])
-def test_a_run_resumes_on_its_path(gpu, tmp_path, executor, path):
-    with gpu():
-        e = experiment(cnn, rounds=1)
-        run = fl.run(e, out=tmp_path / "run", executor=executor, device="cuda", progress=False)
-        run = run.resume(rounds=2, progress=False)
-        assert [event.settings["path"] for event in run.events if type(event).__name__ == "Started"] == [path] * 2
-        assert torch.equal(run.model()[0].weight.cpu(), trained(*ready(e, executor, "cuda"), 2)["0.weight"])
 
 
 def counts(card, e, executor=None):
@@ -271,12 +115,11 @@ def counts(card, e, executor=None):
 
 @pytest.mark.release
 @pytest.mark.parametrize("net, local, most_waits", [
-    (cnn, fl.SGD(batch=4, steps=4), 9),
     (dropout_only, fl.PrivateSGD(batch=4, steps=4, noise_multiplier=1.0, secret_noise=False), 9),
     (lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.Flatten(), nn.Linear(8, 3)),
      fl.PrivateSGD(batch=4, steps=4, noise_multiplier=1.0, secret_noise=False), 9),
     (dropout_only, fl.PrivateSGD(batch=4, steps=4, noise_multiplier=1.0), 11)],
-    ids=["sgd", "dp with dropout", "dp", "secret noise"])
+    ids=["dp with dropout", "dp", "secret noise"])
 def test_more_clients_add_few_launches_and_no_waits(gpu, net, local, most_waits):
     with gpu() as card:
         two, ten = (counts(card, experiment(net, local, (8,) * n, precision="float32")) for n in (2, 10))
@@ -331,7 +174,7 @@ def test_private_training_keeps_class_weights(gpu):
 @pytest.mark.release
 def test_tf32_does_not_change_the_path(gpu):
     x, y = torch.rand(16, 1, 28, 28), torch.arange(16) % 4
-    for net, path in ((fl.CNN(hidden=8), "fused"), (fl.CNN(hidden=8, batch_norm=True), "vmap")):
+    for net, path in ((fl.CNN(hidden=8), "fused"), (fl.CNN(hidden=8, batch_norm=True), "graphs")):
         with gpu(tf32=True):
             e = fl.Experiment(task=fl.from_arrays(x, y), net=net, partition=fl.IID(clients=2))
             assert settings(*ready(e, None, "cuda"))["path"] == path

@@ -102,7 +102,7 @@ class DeviceGenerator(torch._C.Generator):
         return super().__new__(cls)
 
     def __init__(self, device):
-        self.device, self.is_default = device, False
+        self.device, self.is_default, self._other = device, False, None
         _GENERATORS[self._cdata] = self
 
     @classmethod
@@ -110,6 +110,17 @@ class DeviceGenerator(torch._C.Generator):
         generator = cls(device)
         generator.is_default = True
         return generator.manual_seed(0)
+
+    @property
+    def stream(self):
+        """The generator whose state this one uses now."""
+        return self if self._other is None else self._other
+
+    def graphsafe_get_state(self):
+        return self.stream
+
+    def graphsafe_set_state(self, generator):
+        self._other = None if generator is self else generator
 
     def manual_seed(self, seed):
         """A GPU uses all 64 bits of a seed, and the CPU only the low 32."""
@@ -136,6 +147,7 @@ def drawing_from(generator):
     if generator is None:
         yield
         return
+    generator = generator.stream
     saved = torch.default_generator.get_state()
     torch.default_generator.set_state(generator.get_state())
     try:
@@ -157,17 +169,26 @@ class _Recurrent(torch.autograd.Function):
         ctx.refuses = ctx.device.type == "cuda" and torch.backends.cudnn.enabled and not training
         if any(t.device != ctx.device for t in tensors):
             raise RuntimeError("Input, hidden and parameter tensors are not at the same device")
-        with torch.enable_grad(), drawing_from(OnCard.card.generators[ctx.device.index]):
-            ctx.held = x, *rest = [t.held.detach().requires_grad_() for t in tensors]
-            ctx.out = function(x, rest[:2] if states == 2 else rest[0], rest[states:], *options)
-        return tuple(OnCard(t.detach(), ctx.device) for t in ctx.out)
+        # Not `ctx`, since a graph keeps the kernels for longer than autograd keeps that.
+        ctx.saved = saved = {}
+        values, device = [t.held for t in tensors], ctx.device
+
+        def kernel():
+            with torch.enable_grad(), drawing_from(OnCard.card.generators[device.index]):
+                saved["in"] = x, *rest = [t.detach().requires_grad_() for t in values]
+                saved["out"] = function(x, rest[:2] if states == 2 else rest[0], rest[states:], *options)
+            return [t.detach() for t in saved["out"]]
+
+        return tuple(OnCard(t, device) for t in OnCard.card.launch(kernel, values))
 
     @staticmethod
     def backward(ctx, *errors):
         if ctx.refuses:
             raise RuntimeError("cudnn RNN backward can only be called in training mode")
         OnCard.card.record("launches")
-        gradients = torch.autograd.grad(ctx.out, ctx.held, [e.held for e in errors], retain_graph=True)
+        saved, values = ctx.saved, [e.held for e in errors]
+        gradients = OnCard.card.launch(
+            lambda: torch.autograd.grad(saved["out"], saved["in"], values, retain_graph=True), values)
         return None, None, None, *(OnCard(g, ctx.device) for g in gradients)
 
 

@@ -27,4 +27,4 @@ def download(value: Any) -> Any:
 
 def wait_for(device: torch.device) -> None:
     if device.type == "cuda":
-        torch.cuda.synchronize(device)
+        torch.cuda.current_stream(device).synchronize()   # not the whole GPU, on which a graph may be recorded

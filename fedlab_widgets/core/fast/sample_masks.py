@@ -9,7 +9,7 @@ from torch import Tensor
 
 from ..data.device_copies import upload
 from ..random.noise import generator_for
-from .stacked_module import SeededDropout
+from .seeded_dropout import SeededDropout
 
 
 class SampleMasks:

@@ -16,7 +16,8 @@ from torch.utils.weak import WeakIdKeyDictionary
 from ..errors import BadInput
 from .fingerprint import HOOKS
 from .module_settings import settings_of
-from .recurrent import is_cudnn_hook, set_cudnn_hooks
+from .recurrent import is_gpu_hook, set_cudnn_hooks
+from .token_check import set_token_hooks
 
 TARGET_SCALE = "fedlab_target_scale"   # the attribute of a layer that `in_target_units` has changed
 _ORIGINAL_SETTINGS = WeakIdKeyDictionary()   # by copy
@@ -154,6 +155,8 @@ def move(module: nn.Module, device: torch.device, dtype: torch.dtype | None = No
     """Like `module.to`, which some models override and which would make complex buffers real."""
     module._apply(lambda tensor: tensor.to(device, dtype if tensor.is_floating_point() else None))
     set_cudnn_hooks(module, device.type == "cuda")
+    if device.type != "cuda":
+        set_token_hooks(module, False)
 
 
 def set_training(module: nn.Module) -> nn.Module:
@@ -196,6 +199,6 @@ def share_unchanged(copy: nn.Module, original: nn.Module) -> None:
 def has_hooks(module: nn.Module) -> bool:
     """Whether a hook, or a `forward` assigned to an instance, takes part in the module's computation."""
     return (any(getattr(nn.modules.module, f"_global{kind}") for kind in HOOKS)
-            or any("forward" in vars(layer) or not all(map(is_cudnn_hook, getattr(layer, kind).values()))
+            or any("forward" in vars(layer) or not all(map(is_gpu_hook, getattr(layer, kind).values()))
                    for layer in module.modules() for kind in HOOKS)
             or any(weight._backward_hooks for weight in module.parameters()))

@@ -9,7 +9,7 @@ from typing import Any
 from torch import nn
 
 from .fingerprint import HOOKS, MODULE_INTERNALS, SCALARS, _names, is_user_code
-from .recurrent import is_cudnn_hook
+from .recurrent import is_gpu_hook
 from .state_sample import MAX_ITEMS, attributes
 
 
@@ -28,7 +28,7 @@ def settings_of(module: nn.Module) -> dict[str, Any]:
         own |= {f"{name}.requires_grad": weight.requires_grad for name, weight in layer._parameters.items()
                 if weight is not None}
         own |= {name: type(child).__name__ for name, child in layer._modules.items()}
-        own["hooks"] = sum(not is_cudnn_hook(hook) for kind in HOOKS for hook in getattr(layer, kind).values())
+        own["hooks"] = sum(not is_gpu_hook(hook) for kind in HOOKS for hook in getattr(layer, kind).values())
         if layer.training != module.training:
             own["training"] = layer.training
         found |= {f"{path}.{name}".removeprefix("."): value for name, value in own.items()}

@@ -11,6 +11,8 @@ from typing import Any
 import torch
 from torch import nn
 
+from .token_check import check_tokens
+
 SAVED = "_dropout_in_eval_mode"
 FORWARDS = (nn.RNN.forward, nn.LSTM.forward, nn.GRU.forward)   # that of a subclass may read the mode for other ends
 
@@ -21,16 +23,16 @@ def set_cudnn_hooks(module: nn.Module, wanted: bool) -> None:
         if not (isinstance(layer, nn.RNNBase) and type(layer).forward in FORWARDS):
             continue
         for hooks in (layer._forward_pre_hooks, layer._forward_hooks):
-            for key in [key for key, hook in hooks.items() if is_cudnn_hook(hook)]:
+            for key in [key for key, hook in hooks.items() if hook in (_enter, _leave)]:
                 del hooks[key]
         if wanted:
             layer.register_forward_pre_hook(_enter)
             layer.register_forward_hook(_leave, prepend=True, always_call=True)
 
 
-def is_cudnn_hook(hook: Any) -> bool:
-    """Whether a hook is one of these, which change no result."""
-    return hook is _enter or hook is _leave
+def is_gpu_hook(hook: Any) -> bool:
+    """Whether a hook is one of these or the check of tokens, which change no result."""
+    return hook is _enter or hook is _leave or hook is check_tokens
 
 
 def _enter(layer: Any, inputs: Any) -> None:

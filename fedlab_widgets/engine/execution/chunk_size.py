@@ -19,6 +19,7 @@ STEP_SHARE = 4      # a step's activations get 1 / 4: their gradients and cuDNN'
 PRODUCTS = 2**20    # per sample of a stack, from which its operators outlast Python's calls
 PER_CORE = 5        # small convolutional models, beyond which stacking gains no more
 MOST = 4096         # more clients would not make a GPU busier
+MOST_LANES = 16     # each takes time to record, and more do not run at the same time
 MOST_OF_TEXT = 5    # steps on tokens are long, so that ten clients keep two cores busy
 
 

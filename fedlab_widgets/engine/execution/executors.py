@@ -22,7 +22,7 @@ from ...core.threads import Pool, idle_cores
 from ...core.types import Cohort, RunState, Stop, Tables, chunks_of
 from ...core.world import World
 from ..workers.crew import Crew
-from .chunk_size import default_chunk
+from .chunk_size import MOST_LANES, default_chunk
 
 if TYPE_CHECKING:
     from ...core.events import Event
@@ -121,14 +121,14 @@ class Stacked(Executor):
 
     Models made of linear layers give bit-identical results for any chunk size of two or more. Other models, and
     `chunk=1`, may differ by rounding because PyTorch selects kernels by batch size. A run therefore records its chunk
-    size and resumes with it. A model that needs plain PyTorch is trained by `OneByOne` instead. On a GPU, such models
-    are stacked too if they can be, also those that are too large to be stacked by default. Under DP-SGD, small
-    models that need plain PyTorch are stacked on a CPU as well.
+    size and resumes with it. A model that needs plain PyTorch is trained by `OneByOne` instead, except as CUDA
+    graphs. Under DP-SGD, such models are stacked too if they can be: on a CPU only the small ones.
 
     Args:
         chunk: Number of clients trained at once. By default, it suits the CPU's cache and cores.
-        way: "fused" for the explicit pass (a chain of linear layers, convolutions, pooling and dropout), or "vmap"
-            for any model that `torch.vmap` can batch. By default, the first that supports the model.
+        way: "fused" for the explicit pass (a chain of linear layers, convolutions, pooling and dropout), "vmap" for
+            any model that `torch.vmap` can batch, or "graphs" for modules side by side on a CUDA GPU. By default, the
+            fastest that supports the model.
         workers: Number of chunks trained at once, as in `OneByOne`. Defaults to one per core. Does not affect results.
 
     Raises:
@@ -149,10 +149,15 @@ class Stacked(Executor):
             value = getattr(self, name)
             if value is not None and (not isinstance(value, int) or value < 1):
                 raise BadInput(f"{name} = {value!r} is not allowed: use an integer of at least 1, or None")
-        if self.way not in (None, "fused", "vmap"):
-            raise BadInput(f"way = {self.way!r} is not allowed: use 'fused', 'vmap' or None")
+        if self.way not in (None, "fused", "vmap", "graphs"):
+            raise BadInput(f"way = {self.way!r} is not allowed: use 'fused', 'vmap', 'graphs' or None")
 
     def settled(self, world):
+        is_only_way = world.plain and not world.plain_passes
+        if world.lanes and (self.way in (None, "graphs") or is_only_way):
+            return Stacked(self.chunk or min(default_chunk(world), MOST_LANES), "graphs", **_workers(self, world))
+        if self.way == "graphs":   # as when a run is resumed on another machine
+            return replace(self, way=None).settled(world)
         if world.plain_passes and world.plain_passes.stacks and self.way != "vmap":
             return Stacked(self.chunk or default_chunk(world), "fused", **_workers(self, world))
         if world.plain and not world.stacking:
@@ -164,6 +169,8 @@ class Stacked(Executor):
         return Stacked(chunk, self.way or ("fused" if fuses else "vmap"), **_workers(self, world))
 
     def path(self, plan):
+        if plan.world.lanes and self.way != "graphs":
+            plan = replace(plan, world=replace(plan.world, lanes=False))
         world = plan.world
         if self.way == "vmap":
             return replace(plan, world=replace(world, chain=None))
@@ -210,10 +217,11 @@ class OneByOne(Executor):
     chunk, way = 1, None
 
     def settled(self, world):
-        return OneByOne(plain=self.plain or world.unoptimised or bool(world.stacking), **_workers(self, world))
+        alone = replace(world, stacking="", lanes=False)
+        return OneByOne(plain=self.plain or alone.unoptimised, **_workers(self, world))
 
     def path(self, plan):
-        return replace(plan, world=replace(plan.world, stacks=False, stacking=""))
+        return replace(plan, world=replace(plan.world, stacks=False, stacking="", lanes=False))
 
     map = Stacked.map
 
@@ -251,10 +259,13 @@ class Counted(Executor):
 
 def fitting(world: World, chosen: Executor | None = None) -> tuple[Executor, str]:
     """The executor that suits a world, and why. Where stacking is optional, the reason follows the `chosen` one."""
+    if world.lanes and (chosen is None or chosen.describe()["path"] == "graphs"):
+        return Stacked(), "the steps are recorded as CUDA graphs, and the clients run side by side"
     if world.stacking and (chosen.describe()["path"] == "vmap" if chosen else world.stacking == "by default"):
         return Stacked(), f"{world.why}: clients stacked with torch.vmap"
     if world.plain and world.device.type != "cpu" and not world.plain_passes:
-        why = "; ".join(dict.fromkeys([world.why, world.obstacle or ("as requested" if world.stacking else world.why)]))
+        obstacle = world.obstacle or ("as requested" if world.stacking or world.lanes else world.why)
+        why = "; ".join(dict.fromkeys([world.why, obstacle]))
         return OneByOne(None), f"{why}: plain PyTorch, one client at a time"
     if world.plain_passes or world.chain:
         why = world.why or ("convolutions" if world.chain.convolves else "linear layers")

@@ -63,6 +63,14 @@ def trouble(device: str) -> str:
     return ""
 
 
+def release(device: torch.device) -> None:
+    """Return the memory that a run has left in a GPU's caches, so that other processes can use it."""
+    if device.type == "cuda":
+        from ...core.fast import lanes  # only a GPU needs it
+
+        lanes.release(device)
+
+
 def words(d: Device) -> str:
     """A device in one line.
 

@@ -111,6 +111,7 @@ class Ray(Executor):
             self._must_fit(ray_connection.nodes())
         except BadInput as error:
             raise BadInput(f"{error}{self._otherwise()}") from None
+        world = replace(world, lanes=False)   # they were not tried on the cluster's GPUs
         suits = fitting(world)[0]
         way = "plain" if world.unoptimised else "one by one" if world.plain else self.way or (
             "one by one" if isinstance(suits, OneByOne) else suits.settled(world).way)

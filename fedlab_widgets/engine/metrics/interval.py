@@ -37,7 +37,7 @@ def evaluation_interval(plan: Plan) -> int:
     trained = max(_trained_per_round(plan), 1)
     if predicted <= trained:
         return 1
-    cost = predicted * max(map(_multiplications, plan.feature_worlds))
+    cost = predicted * max(map(multiplications, plan.feature_worlds))
     if cost <= CHEAP:
         return 1
     return 2 ** math.ceil(math.log2(min(predicted / trained, cost / FREE)))
@@ -58,7 +58,7 @@ def _trained_per_round(plan: Plan) -> float:
     return plan.participants * steps * min(local.batch_of(plan.world) or size, size)
 
 
-def _multiplications(world: World) -> float:
+def multiplications(world: World) -> float:
     """Those of one prediction: a layer uses each weight once per position. Of other models, the number of weights."""
     counts = []
 

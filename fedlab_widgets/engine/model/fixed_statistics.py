@@ -59,8 +59,8 @@ def with_fixed_statistics(e: Experiment, world: World) -> World:
     with world.seeded("trial", 0, 0):
         min_batch = smallest_batch(world, copy_module(net, share_frozen=True))
     world = replace(world, min_batch=min_batch)
-    if world.stacking:  # it was verified in train mode
-        return for_stacking(replace(world, stacking="", obstacle=""), e)
+    if world.stacking or world.lanes:  # it was verified in train mode
+        return for_stacking(replace(world, stacking="", lanes=False, obstacle=""), e)
     return world
 
 

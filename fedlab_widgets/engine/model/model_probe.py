@@ -17,7 +17,7 @@ from ...core.errors import BadInput
 from ...core.fast.chain import Chain
 from ...core.fast.client_masks import masks_of_steps
 from ...core.fast.layers import LOG_SOFTMAX
-from ...core.fast.stacked_module import SeededDropout
+from ...core.fast.seeded_dropout import SeededDropout
 from ...core.fast.tracing import Traced, trace
 from ...core.fast.weighted import ClassWeights, Weighted, class_weights_of
 from ...core.layout import Layout, named_tensors

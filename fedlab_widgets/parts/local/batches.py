@@ -32,15 +32,16 @@ def step_counts(sizes: Tensor, batch: int, epochs: int | None, steps: int | None
 
 
 def batches(shards: Shards, ids: Tensor, keys: Tensor, batch: int, total: Tensor, dtype: torch.dtype,
-            most: int) -> Iterator[Steps]:
+            most: int, used: Tensor | None = None) -> Iterator[Steps]:
     """The mini-batches of clients ids [C] side by side, at most so many steps at a time.
 
     Each client goes through its own rows in its own order (keys [C]), anew each epoch of ceil(n / batch) steps, and
     rests after its `total` [C] steps, which must not rise: those at work come first. What it sees depends on its key
     and rows alone, not on who else is there. At least 2 of several clients run: products of one take other kernels.
+    An epoch ends after `used` [C] samples if that is given, to leave out a short batch.
     """
     device, C, sizes = shards.y.device, len(ids), shards.train[ids]
-    per_epoch = ((sizes + batch - 1) // batch).clamp(min=1)
+    per_epoch = (((sizes if used is None else used) + batch - 1) // batch).clamp(min=1)
     width, steps = max(int(sizes.max()), 1), int(total.max())
     at_work = (total[None] > torch.arange(steps)[:, None]).sum(1).clamp(min=min(2, C)).tolist()
     window = max(1, ROOM // (C * batch))

@@ -6,6 +6,7 @@ import math
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
+from functools import cached_property
 from itertools import groupby, repeat
 from typing import TYPE_CHECKING, Any
 
@@ -66,6 +67,17 @@ class FlatRound(Training):
         """The number of samples [C] that each client trains on in an epoch."""
         return cohort.sizes
 
+    @cached_property
+    def samples_per_epoch(self) -> Tensor:
+        """The samples [C] that the batches of an epoch hold, in the order of this round."""
+        return self.world.shards.train[self.cohort.ids]
+
+    @property
+    def batch_size(self) -> int:
+        """A full batch is as wide as the largest client of all, so that shapes and bits do not depend on the chunk."""
+        largest = self.world.shards.largest
+        return min(self.optimiser.batch or largest, max(largest, 1))
+
     def train(self) -> TrainResult:
         """Take all steps of the round."""
         with self.lean_mode():
@@ -122,10 +134,8 @@ class FlatRound(Training):
 
     def pieces(self, most: int = POLL) -> Iterator[Steps]:
         """The shuffled sample indices, `most` steps at a time. Raises Interrupted if the run is stopped."""
-        shards = self.world.shards
-        # A full batch is as wide as the largest client of all, so that shapes, and bits, do not depend on the chunk.
-        batch = min(self.optimiser.batch or shards.largest, max(shards.largest, 1))
-        for steps in batches(shards, self.cohort.ids, self.keys.cpu(), batch, self.total, self.world.dtype, most):
+        for steps in batches(self.world.shards, self.cohort.ids, self.keys.cpu(), self.batch_size, self.total,
+                             self.world.dtype, most, self.samples_per_epoch):
             if self.stop():
                 raise Interrupted
             yield steps
@@ -148,7 +158,7 @@ class FlatRound(Training):
     def _sizes(self, first: int, shape: torch.Size) -> list[list[int]]:
         """The number of samples [T, A] in those batches. To count them on a GPU, the host would have to wait."""
         steps, count, width = shape
-        samples, totals = self.world.shards.train[self.cohort.ids[:count]].tolist(), self.total[:count].tolist()
+        samples, totals = self.samples_per_epoch[:count].tolist(), self.total[:count].tolist()
         return [[min(width, n - step % math.ceil(n / width) * width) if step < total else 0
                  for n, total in zip(samples, totals, strict=True)] for step in range(first, first + steps)]
 

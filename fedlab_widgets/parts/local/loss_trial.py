@@ -18,7 +18,7 @@ from ...core import plain_path
 from ...core.context import set_to
 from ...core.data.model_io import map_tensors
 from ...core.fast.recurrent_steps import CELLS
-from ...core.fast.stacked_module import SeededDropout
+from ...core.fast.seeded_dropout import SeededDropout
 from ...core.random.rng import seeded
 from ...core.spec.problem import Problem
 from ...core.user_code.module_copy import copy_all

@@ -18,7 +18,6 @@ from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
 from .optimiser import Optimiser
 from .plain_loop import client_by_client
 from .sgd_loop import SGDRound
-from .stacked_loop import StackedRound
 from .step_loop import clipped
 
 
@@ -96,7 +95,7 @@ class SGD(Optimiser):
         return super().init(world) | PartState({"momentum": ClientTable(world.clients, zero)})
 
     def steps_per_poll(self, world):
-        return POLL if world.plain_passes else super().steps_per_poll(world)
+        return POLL if world.plain_passes and not world.lanes else super().steps_per_poll(world)
 
     def _work(self, world: World, cohort: Cohort) -> Tensor:
         units = self.epochs or self.steps
@@ -142,7 +141,9 @@ class SGD(Optimiser):
         return SGDRound
 
     def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
-        return StackedRound(self, world, start, cohort, mine, keys, tamper, stop).train()
+        from .lane_loop import LaneRound  # only a GPU needs it
+
+        return LaneRound(self, world, start, cohort, mine, keys, tamper, stop).train()
 
     def _step_phrases(self):
         more = [f"momentum {self.momentum:g}{' kept between rounds' * self.keep_momentum}"] if self.momentum else []

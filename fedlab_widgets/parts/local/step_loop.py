@@ -1,8 +1,8 @@
 """The loop that takes the local steps of every built-in optimiser, and what all its paths share.
 
 A path supplies the batches, the gradient and the update: `plain_loop` for one client's module, `flat_loop` for flat
-weights [C, P], `stacked_loop` for modules stacked on a GPU, and `private_loop` for DP-SGD. Where a step of
-SGD needs no separate gradient, `sgd_loop.SGDRound.train` takes a shortcut instead.
+weights [C, P], `lane_loop` for modules side by side on a GPU, and `private_loop` for DP-SGD. Where a step
+of SGD needs no separate gradient, `sgd_loop.SGDRound.train` takes a shortcut instead.
 """
 
 from __future__ import annotations

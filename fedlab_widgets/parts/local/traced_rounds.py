@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Protocol
 
+from torch import Tensor
+
+from ...core.types import Cohort, PartState, Stop, Tamper, TrainResult
 from ...core.user_code.user_objects import runs_user_code
 from ...core.world import World
 from ..correct.base import is_affine
@@ -12,6 +15,23 @@ from .base import Local
 from .flat_loop import FlatRound
 
 TRAINING = {"train", "chunk_trainer", "_train_flat", "_train_plain"}
+
+
+class Stackable(Protocol):
+    """Local training that can run the modules of several clients at once."""
+
+    def train_stacked(
+        self,
+        world: World,
+        start: Tensor,
+        cohort: Cohort,
+        state: PartState,
+        keys: Tensor,
+        tamper: Tamper | None,
+        stop: Stop,
+        /,
+    ) -> TrainResult:
+        """Like `Local.train`, where `world.lanes` is set or, under DP-SGD, `world.stacking`."""
 
 
 def is_stackable(local: Local) -> bool:

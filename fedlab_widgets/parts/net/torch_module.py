@@ -29,20 +29,21 @@ class TorchModule(UserObject, Net):
     its own model, as in gossip. A last batch of one sample is skipped if the model cannot train on it.
 
     A fast path must match plain PyTorch on trial batches, within a relative error of 1e-4 in float32. Since rounding
-    can flip a ReLU, gradients may differ by 1e-2 with channels-last weights, and by 3e-2 on a GPU (with TF32 off).
+    can flip a ReLU, gradients may differ by 1e-2 with channels-last weights. A GPU's trials have TF32 off.
 
     - Tracing covers chains of `Linear`, `Conv2d`, 2-D max and average pooling, `Dropout`, `Dropout2d`, activations
       without weights, `log_softmax` and reshaping. It excludes branches, hooks, skip connections, arithmetic on
       activations, frozen, shared or unused weights, and differences between train and eval mode other than dropout.
-    - Stacking on the CPU pads batches. It excludes models whose result for a sample depends on the rest of the batch,
+    - Stacking pads batches. It excludes models whose result for a sample depends on the rest of the batch,
       and trained embeddings with `padding_idx`, `max_norm` or `scale_grad_by_freq`.
     - Other models with 2-D convolutions get channels-last weights, unless they have hooks, branch on values, or apply
       `view` or element-wise dropout to a feature map.
-    - On a GPU, built-in optimisers stack the clients whose batches have equal sizes, as many as fit into a quarter of
-      the free memory. The limits are 16.7 million trainable parameters and 67 million activations per batch (ResNet-18
-      on 32 CIFAR images), or with `fl.Stacked()` 32 million parameters. This excludes lazy Datasets, hooks, recurrent
-      layers, branches on values, randomness other than dropout, `padding_idx`, fairness methods that change the loss,
-      and corrections that are your own or need another pass.
+    - On a CUDA GPU, built-in optimisers without DP-SGD replay the module's passes as CUDA graphs, for up to 16 clients
+      side by side and 32 million trainable parameters. This excludes lazy Datasets, hooks, unused weights, fp16-mixed,
+      the `dropout` of recurrent layers, fairness methods that change the loss, corrections that are your own or need
+      another pass, and a model or loss that needs the host: one that branches on values, indexes by a mask, calls
+      `torch.tensor`, draws random numbers on the CPU or changes a Python variable. Chains of linear layers stay traced,
+      and small models stay traced or stacked if a round has more clients than steps.
 
     A module is copied, and its weights are the initial model for every seed. A function or class is called with torch
     seeded by the run. The module must map batches [B, ...] to predictions [B, ...]. Raises BadInput for a module that

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import ipywidgets as w
 
+from ...core import cells
 from ...core.errors import BadInput
 from ...core.language import speaking, translate
 from ...core.threads import aside
@@ -65,7 +66,7 @@ class Lab(w.VBox):
     Args:
         experiment: The initial settings. Defaults to those of the lab that it replaces, or else `fl.Experiment()`.
         out: The folder in which runs are saved. Defaults to `./runs`.
-        device: The initial device. Defaults to a GPU if one is available.
+        device: The initial device. Defaults to "auto", as in `fl.run`.
         name: A lab replaces the earlier lab of the same name or, without a name, the one that the same cell created.
             If both have the same `out`, it takes over that lab's runs and curves. Eight labs without a name stay open;
             a ninth closes the oldest, unless that is training.
@@ -204,7 +205,8 @@ class Lab(w.VBox):
 
     async def wait(self, timeout: float | None = None) -> Run | None:
         """Await the end of training, and return `run`. Raises its error, or TimeoutError after `timeout` seconds."""
-        return await self._clock.wait(timeout)
+        with cells.waiting():
+            return await self._clock.wait(timeout)
 
     def vary(self, control: str, values: Iterable[Any] | None = None, seeds: int | None = None) -> None:
         """Make a setting the horizontal axis of the plots, as its ↔ button does, and train in the background.

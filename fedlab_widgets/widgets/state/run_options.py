@@ -75,7 +75,7 @@ def device_options() -> list[tuple[str, str]]:
     """The label and the `device` of every place to train. Reading the free memory opens a context on each GPU."""
     gpus, apple = hardware.gpus(), hardware.apple_gpus()
     cpu = "CPU" if apple else "CPU: no GPU found"
-    auto = f"auto ({gpus[0].device if gpus else cpu})"
+    auto = f"auto ({gpus[0].device}, or the CPU for a small run)" if gpus else f"auto ({cpu})"
     devices = [(hardware.words(each), each.device) for each in (hardware.cpu(), *gpus, *apple)]
     return [(auto, "auto"), *devices, ("a Ray cluster", CLUSTER)]
 
@@ -86,7 +86,7 @@ def short_options() -> list[tuple[str, str]]:
     apple = [("GPU (Apple)", gpu.device) for gpu in hardware.apple_gpus()]
     cpu = "CPU (auto)" if apple else translate("CPU (no GPU)")
     return [
-        (translate("GPU (auto)") if count else cpu, "auto"),
+        (translate("GPU or CPU") if count else cpu, "auto"),
         ("CPU", "cpu"),
         *apple,
         *((f"GPU {i}", f"cuda:{i}") for i in range(count)),

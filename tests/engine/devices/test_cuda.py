@@ -123,5 +123,6 @@ def test_a_gpu_that_is_not_there_is_refused():
         fl.stream(experiment(), device="cuda:99")
 
 
-def test_auto_picks_the_gpu():
-    assert next(fl.stream(experiment())).settings["device"] == CUDA
+def test_auto_picks_the_gpu_unless_the_run_is_small():
+    large = fl.Experiment(task=fl.MNIST(), net=fl.CNN())
+    assert [next(fl.stream(e)).settings["device"] for e in (large, experiment())] == [CUDA, "cpu"]

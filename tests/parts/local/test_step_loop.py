@@ -176,7 +176,7 @@ def compare_with_a_plain_loop(path, name, changes):
         found, world = trained(e, fl.OneByOne(plain=True) if path == "module" else None,
                                "cuda" if "gpu" in path else "cpu")
     assert PATHS[path][1](world)
-    assert bool(world.stacking) == (path == "gpu" and not e.fairness)   # otherwise stacking steps aside
+    assert bool(world.stacking or world.lanes) == (path == "gpu" and not e.fairness)   # otherwise they step aside
     torch.testing.assert_close(found, by_hand(net, name, changes), rtol=0, atol=1e-10)
 
 

@@ -62,7 +62,7 @@ def test_what_is_free_here_is_more_than_nothing_and_at_most_all():
 def test_every_card_is_an_option(two_cards):
     bar = bar_of()
     picker = bar.devices
-    assert picker.value == "auto" and labels(picker)[0] == "auto (cuda:0)"
+    assert picker.value == "auto" and labels(picker)[0] == "auto (cuda:0, or the CPU for a small run)"
     assert labels(picker)[2:] == ["cuda:0, Card A, 30 GB of 40 GB free", "cuda:1, Card B, 2 GB of 40 GB free", MANY]
     picker.set_state({"index": 3})   # what the page sends
     assert bar._state.options.device == "cuda:1"

@@ -232,7 +232,7 @@ def test_a_gpu_is_the_default_and_is_not_used_before_a_run(screen, monkeypatch):
     monkeypatch.setattr(torch.cuda, "device_count", lambda: 2)
     monkeypatch.setattr(torch.cuda, "mem_get_info", lambda *_: pytest.fail("this opens a context on the GPU"))
     s = screen(DIGITS)
-    assert s.lab.setup.state["controls"]["device"]["text"] == "GPU (auto)" and s.lab._state.options.device == "auto"
+    assert s.lab.setup.state["controls"]["device"]["text"] == "GPU or CPU" and s.lab._state.options.device == "auto"
     s.set(device="cuda:1")
     assert s.lab._state.options.where(DIGITS)["device"] == "cuda:1"
 
