@@ -235,6 +235,15 @@ def deterministic_kernels() -> Iterator[None]:
         yield
 
 
+@contextmanager
+def deterministic_cudnn() -> Iterator[None]:
+    """Make cuDNN choose deterministic kernels, which it has for all convolutions."""
+    with process_wide("cudnn") as undo:
+        undo.callback(setattr, torch.backends.cudnn, "deterministic", torch.backends.cudnn.deterministic)
+        torch.backends.cudnn.deterministic = True
+        yield
+
+
 def is_deterministic() -> bool:
     """Whether torch's settings make results on a GPU repeat. With `warn_only`, those of attention do not."""
     return (torch.are_deterministic_algorithms_enabled() and not torch.is_deterministic_algorithms_warn_only_enabled()

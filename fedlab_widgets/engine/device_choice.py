@@ -21,9 +21,11 @@ from .metrics.interval import multiplications
 if TYPE_CHECKING:
     from ..experiments.experiment import Experiment
 
-# Multiplications of forward passes, which a core does while the host would launch a GPU's kernels.
-SMALL_STEP = 10**7  # in one step of all clients
-SMALL_ROUND = 10**9  # in a whole round
+# Multiplications of forward passes, as a CPU does them in linear layers.
+SMALL_STEP = 2 * 10**6  # in one step of all clients, while the host would launch a GPU's kernels
+SMALL_ROUND = 7 * 10**8  # in a round, if some thirty rounds are to make up for starting the GPU
+# How much longer each takes a CPU in convolutions, and in a model whose clients it cannot stack.
+CONVOLVED, UNSTACKED = 6, 30
 MOST_WEIGHTS = 10**6  # beyond which a model is not even tried on the CPU
 
 
@@ -41,6 +43,7 @@ def is_small(e: Experiment) -> bool:
     except Exception:  # the model or the loss may name a GPU; any other error recurs there
         return False
     step, steps = _step_of(e, world)
+    step *= _slowness(world)
     return step < SMALL_STEP or step * steps < SMALL_ROUND
 
 
@@ -48,6 +51,12 @@ def _may_need_gpu(e: Experiment) -> bool:
     """Only a model and a loss are tried before a run, so any other code of the user's may name a GPU."""
     untried = (part for part in parts_in(e) if part.slot not in ("net", "task") or is_custom_class(part))
     return e.precision in HALF or bool(e.net.cached_backbone) or runs_user_code(*untried)
+
+
+def _slowness(world: World) -> int:
+    if world.plain and not world.plain_passes:
+        return UNSTACKED
+    return 1 if world.chain and not world.chain.convolves else CONVOLVED
 
 
 def _step_of(e: Experiment, world: World) -> tuple[float, int]:

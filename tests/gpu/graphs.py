@@ -113,6 +113,7 @@ def patched():
         Stream=Stream,
         CUDAGraph=Graph,
         stream=_on,
+        set_stream=lambda stream: setattr(STATE, "stream", stream),
         current_stream=Stream,
         graph_pool_handle=lambda: (0, 1),
         is_current_stream_capturing=lambda: recording() is not None,

@@ -1,7 +1,6 @@
 """On a CUDA GPU, clients' modules run side by side as CUDA graphs, and equal plain PyTorch, dropout masks included."""
 
 import gc
-import threading
 from dataclasses import replace
 
 import numpy as np
@@ -11,8 +10,10 @@ from torch import nn
 from torch.nn import functional as F
 
 import fedlab_widgets as fl
-from fedlab_widgets.core import cells
+from fedlab_widgets.core.activity import Activity, watching
 from fedlab_widgets.core.fast import lanes
+from fedlab_widgets.core.random import turns
+from fedlab_widgets.core.threads import aside
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
@@ -205,20 +206,20 @@ def test_a_loss_may_read_a_variable_that_changes_between_rounds(any_gpu):
 
 
 @slow
-def test_a_background_thread_records_only_between_cells(any_gpu):
-    plan, executor = ready(experiment(cnn, LONGER), None, "cuda")
-    results = []
+def test_two_background_threads_and_this_one_share_the_lanes_and_keep_their_masks(any_gpu):
+    plans = [ready(experiment(cnn, LONGER, seed=seed), None, "cuda") for seed in range(3)]
+    found = {}
 
-    def train_aside():
-        thread = threading.Thread(target=lambda: results.append(trained(plan, executor)))
-        thread.start()
-        thread.join()
-        return any(recorded_sizes())
+    def train(index):
+        with watching(Activity()):
+            found[index] = trained(*plans[index], 2)
 
-    assert not train_aside()
-    with cells.waiting():
-        assert train_aside()
-    torch.testing.assert_close(*results, rtol=0, atol=1e-12)
+    threads = [aside(train, index) for index in (1, 2)]
+    train(0)
+    for thread in threads:
+        turns.join(thread)
+    for index, (plan, _) in enumerate(plans):
+        torch.testing.assert_close(found[index], plain(plan, 2), rtol=0, atol=1e-9)
 
 
 def paths(events):

@@ -5,10 +5,12 @@ Run it with `python -m tests.speed.gpu_rounds [NAME ...]`, after `pip install to
 Ten of 100 clients train for one epoch, on random data of the real shapes that lie on the GPU. The contenders take turns
 in one process. Each turn is a new run, whose first rounds do not count. Our figure is the median round of `fl.run`,
 with its records and checkpoints; the others only train and average, with PyTorch's fused SGD. The speed-up is over the
-faster of the others in the same turn.
+faster of the others in the same turn. The last columns give the time with `deterministic=True` divided by the
+default's, and the largest difference between the weights of two turns, which have one seed.
 """
 
 import argparse
+import asyncio
 import statistics
 import tempfile
 import time
@@ -115,9 +117,9 @@ class Work:
         return experiment.changed(**self.changes)
 
 
-def private(secret):
+def private(model, shape, secret=False):
     local = fl.PrivateSGD(lr=LR, epochs=1, batch=48, clip=1, noise_multiplier=1, secret_noise=secret)
-    return Work(cnn, (1, 28, 28), 480, 48, ("Opacus",), {"local": local})
+    return Work(model, shape, 480, 48, ("Opacus",), {"local": local})
 
 
 WORKS = {
@@ -128,8 +130,9 @@ WORKS = {
     "LSTM": Work(Recurrent, (80,), 400, 10),
     "Transformer": Work(Transformer, (80,), 400, 16),
     "CNN-own-method": Work(cnn, (1, 28, 28), 480, 10, ("loop",), {"method": OwnMethod()}),
-    "CNN-seeded-DP-SGD": private(secret=False),
-    "CNN-secret-DP-SGD": private(secret=True),
+    "CNN-seeded-DP-SGD": private(cnn, (1, 28, 28)),
+    "ResNet-18-seeded-DP-SGD": private(partial(resnet, 2), (3, 32, 32)),
+    "CNN-secret-DP-SGD": private(cnn, (1, 28, 28), secret=True),
 }
 
 
@@ -148,12 +151,13 @@ class Clock:
 
 
 def ours(experiment, device):
-    """The seconds per round, and the path that ran."""
+    """The seconds per round, the path that ran, and the weights."""
     clock = Clock(device)
     with tempfile.TemporaryDirectory() as folder:
         run = fl.run(experiment, f"{folder}/run", device=device, progress=False, on_round=clock.tick)
         paths = [event.settings["path"] for event in run.events if hasattr(event, "settings")]
-    return clock.median(skipped=1), paths[-1]
+        weights = nn.utils.parameters_to_vector(run.model().parameters()).detach()
+    return clock.median(skipped=1), paths[-1], weights
 
 
 def loop(work, x, y, is_private=False):
@@ -208,6 +212,7 @@ def with_pfl(work, x, y):
     clock, module = Clock(x.device), work.model().to(x.device)
     module.loss = lambda inputs, labels: F.cross_entropy(module(inputs), labels)
     module.metrics = lambda inputs, labels: {}
+    asyncio.set_event_loop(asyncio.new_event_loop())  # pfl expects one
     clients = FederatedDataset(dataset, get_user_sampler("minimize_reuse", [*range(CLIENTS)]))
     FederatedAveraging().run(
         NNAlgorithmParams(THEIR_ROUNDS, evaluation_frequency=10**9, train_cohort_size=COHORT, val_cohort_size=None),
@@ -229,15 +234,22 @@ def compare(name, work, device, turns):
     experiment = work.experiment(OUR_ROUNDS)
     x, y = (tensor.to(device) for tensor in next(work.data()))
     seconds = {who: [] for who in ("ours", *work.peers)}
+    costs, models = [], []
     for _ in range(turns):
-        own, path = ours(experiment, device)
+        own, path, weights = ours(experiment, device)
         seconds["ours"].append(own)
+        models.append(weights)
+        if not work.changes:
+            costs.append(ours(experiment.changed(deterministic=True), device)[0] / own)
         for peer in work.peers:
             seconds[peer].append(PEERS[peer](work, x, y))
     ratios = [min(others) / own for own, *others in zip(*seconds.values(), strict=True)]
     times = ", ".join(f"{who} {statistics.median(each):.3f}" for who, each in seconds.items())
     speed_up = statistics.median(ratios)
-    print(f"| {name} | {path} | {times} | {speed_up:.2f} ({min(ratios):.2f} to {max(ratios):.2f}) |", flush=True)
+    cost = f"{statistics.median(costs):.2f}" if costs else "-"
+    difference = max((weights - models[0]).abs().max() for weights in models)
+    ranged = f"{speed_up:.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
+    print(f"| {name} | {path} | {times} | {ranged} | {cost} | {difference:.1g} |", flush=True)
     return speed_up
 
 
@@ -249,7 +261,7 @@ def main():
     parser.add_argument("--tiny", action="store_true", help="four samples per client, to try the script")
     arguments = parser.parse_args()
     warnings.simplefilter("ignore")
-    print("| Workload | Path | Seconds per round | Speed-up |\n| --- | --- | --- | --- |")
+    print("| Workload | Path | Seconds per round | Speed-up | Deterministic | Difference |\n" + "| --- " * 6 + "|")
     usual = []
     for name in arguments.names:
         work = replace(WORKS[name], samples=4, batch=2) if arguments.tiny else WORKS[name]

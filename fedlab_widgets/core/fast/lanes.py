@@ -10,7 +10,7 @@ The optimiser stays outside the graphs: it sees flat weights and gradients [C, P
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import cache, partial
 from types import CodeType
@@ -19,9 +19,10 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor
 
-from .. import cells, plain_path
+from .. import plain_path
 from ..layout import named_tensors
 from ..machine import short_of_memory
+from ..random import turns
 from ..random.rng import seeded
 from ..threads import is_deterministic, torch_switches
 from ..user_code.module_copy import copy_all
@@ -36,6 +37,7 @@ MOST_GRAPHS = 32  # of a lane, for short batches
 TOLERANCE = 1e-4  # between a replay and a call, since some kernels add in a varying order
 HALF_TOLERANCE = 1e-2  # the same for gradients in mixed precision
 _CURRENT: list[Lanes] = []  # at most one: destroying any graph may free a workspace that those of its stream use
+_IN_USE = turns.Lock()  # a lab keeps its lanes while it gives way to a cell
 
 
 class Lane:
@@ -164,10 +166,7 @@ class Lanes:
     def begin(self, w: Tensor, seeds: Sequence[int]) -> Tensor:
         """Give the first lanes new clients with the models w [A, P]. Returns their part of `self.w`."""
         # The model or the loss may read a variable that has changed since the graphs were recorded.
-        for index, lane in [(index, lane) for index, lane in enumerate(self.lanes) if lane.graphs][:1]:
-            with self._on_stream(index, torch.cuda.current_stream(w.device).record_event()):
-                if not lane.replay_equals_call(max(lane.graphs)):
-                    self.forget()
+        self._side_by_side([index for index, lane in enumerate(self.lanes) if lane.graphs][:1], self._check)
         self.w[: len(w)] = w
         for lane, seed in zip(self.lanes, seeds, strict=False):
             lane.begin(seed)
@@ -177,10 +176,7 @@ class Lanes:
         """The gradients [A, P] and losses [A] of the first A clients, each on the first `sizes` of its samples."""
         count = len(sizes)
         self.x[:count], self.y[:count] = x, y
-        ready = torch.cuda.current_stream(x.device).record_event()
-        for index, size in enumerate(sizes):
-            with self._on_stream(index, ready):
-                self._step(self.lanes[index], size)
+        self._side_by_side(range(count), lambda index: self._step(self.lanes[index], sizes[index]))
         return self.g[:count], self.losses[:count]
 
     def forget(self) -> None:
@@ -190,14 +186,22 @@ class Lanes:
             lane.forget()
         self._variables.clear()
 
-    @contextmanager
-    def _on_stream(self, index: int, ready: torch.cuda.Event) -> Iterator[None]:
-        """Work on a lane's stream after the event `ready`. The current stream then waits for that work."""
-        stream = _stream(self.world.device, index % MOST_STREAMS)
-        stream.wait_event(ready)
-        with torch.cuda.stream(stream):
-            yield
-        torch.cuda.current_stream(self.world.device).wait_stream(stream)
+    def _side_by_side(self, indices: Sequence[int], work: Callable[[int], None]) -> None:
+        """Do the work of these lanes on their streams, after that of the current stream, which then waits for it."""
+        current = torch.cuda.current_stream(self.world.device)
+        ready = current.record_event()
+        with torch.cuda.stream(current):  # only to return to it: this context takes longer than a replay
+            for index in indices:
+                stream = _stream(self.world.device, index % MOST_STREAMS)
+                stream.wait_event(ready)
+                torch.cuda.set_stream(stream)
+                work(index)
+                current.wait_stream(stream)
+
+    def _check(self, index: int) -> None:
+        lane = self.lanes[index]
+        if not lane.replay_equals_call(max(lane.graphs)):
+            self.forget()
 
     def _step(self, lane: Lane, size: int) -> None:
         if size in lane.graphs:
@@ -212,22 +216,19 @@ class Lanes:
             self._give_up("a replayed CUDA graph differs from plain PyTorch")
 
     def _record(self, lane: Lane, size: int) -> bool:
-        """Record a graph if that is possible now and likely to pay. Returns whether there is one."""
+        """Record a graph if that is likely to pay. Returns whether there is one."""
         is_too_many = len(lane.graphs) >= MOST_GRAPHS and size < self.x.shape[1]
         if self.failure or size not in lane.sizes or is_too_many:
             return False
-        with cells.held_back() as is_alone:
-            if not is_alone:
-                return False
-            if not lane.graphs:  # a graph cannot use the memory that the calls have left in the cache
-                torch.cuda.empty_cache()
-            try:
-                lane.record(size)
-            except Exception as error:  # a mistake in the model recurs in the call, with its ordinary message
-                if short_of_memory(error):
-                    raise
-                self._give_up("the model or the loss cannot be recorded as a CUDA graph")
-                return False
+        if not lane.graphs:  # a graph cannot use the memory that the calls have left in the cache
+            torch.cuda.empty_cache()
+        try:
+            lane.record(size)
+        except Exception as error:  # a mistake in the model recurs in the call, with its ordinary message
+            if short_of_memory(error):
+                raise
+            self._give_up("the model or the loss cannot be recorded as a CUDA graph")
+            return False
         # A graph may read a tensor in a variable, which must not be freed if the user assigns another.
         code = getattr(self.world.task, "functions", ()), type(self.world.task), self.world.net
         self._variables = self._variables or Sampler().reachable(code, 5000, (CodeType,))
@@ -241,7 +242,8 @@ class Lanes:
 @contextmanager
 def lanes_for(world: World, clients: int, batch: int) -> Iterator[Lanes]:
     """Borrow lanes for so many clients and samples in a batch. They are kept for the next round until `release`."""
-    with seeded(0, world.device, shared=False):  # other threads wait for the GPU's generator, and so for the lanes
+    # No cell runs during the turn with the GPU's generator. It might draw from that, or spoil a recording by waiting.
+    with seeded(0, world.device, shared=False), _IN_USE:
         try:
             if not (_CURRENT and _CURRENT[0].suits(world, clients, batch)):
                 _drop()
@@ -255,7 +257,7 @@ def lanes_for(world: World, clients: int, batch: int) -> Iterator[Lanes]:
 
 def release(device: torch.device) -> None:
     """Return the lanes' memory, and whatever else torch has cached on CUDA GPUs, to the driver."""
-    with seeded(0, device, shared=False):
+    with seeded(0, device, shared=False), _IN_USE:
         _drop()
         torch.cuda.empty_cache()
 

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 
 import ipywidgets as w
 
-from ...core import cells
 from ...core.errors import BadInput
 from ...core.language import speaking, translate
 from ...core.threads import aside
@@ -205,8 +204,7 @@ class Lab(w.VBox):
 
     async def wait(self, timeout: float | None = None) -> Run | None:
         """Await the end of training, and return `run`. Raises its error, or TimeoutError after `timeout` seconds."""
-        with cells.waiting():
-            return await self._clock.wait(timeout)
+        return await self._clock.wait(timeout)
 
     def vary(self, control: str, values: Iterable[Any] | None = None, seeds: int | None = None) -> None:
         """Make a setting the horizontal axis of the plots, as its ↔ button does, and train in the background.

@@ -6,8 +6,6 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ...core import cells
-
 if TYPE_CHECKING:
     from .lab import Lab
 
@@ -70,7 +68,6 @@ def identities(name: str | None) -> list[tuple[object, ...]]:
 
 def register(lab: Lab, replaced: Lab | None, named: bool) -> None:
     """Close the lab that `lab` replaces, and the oldest idle ones beyond `MOST`."""
-    cells.watch()
     if replaced is not None:
         del _OPEN[replaced]
         replaced.retire()
