@@ -78,6 +78,11 @@ class Transformer(nn.Module):
         return self.head(self.layers(self.embedding(tokens)).mean(1))
 
 
+class Copy(nn.Module):
+    def forward(self, x):
+        return x.clone()
+
+
 class OwnMethod(fl.Method):
     def train(self, model, loader, client):
         optimiser = torch.optim.SGD(model.parameters(), LR, fused=True)
@@ -167,6 +172,9 @@ def loop(work, x, y, is_private=False):
     if is_private:
         import opacus
 
+        for name, layer in [*model.named_modules()]:
+            if isinstance(layer, nn.GroupNorm):  # Opacus's hooks forbid changing its output in place
+                model.set_submodule(name, nn.Sequential(layer, Copy()))
         model = opacus.GradSampleModule(model)
         optimiser = opacus.optimizers.DPOptimizer(
             optimiser, noise_multiplier=1, max_grad_norm=1, expected_batch_size=work.batch
