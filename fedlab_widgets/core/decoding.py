@@ -41,7 +41,7 @@ def as_utf8(raw: bytes, name: str, encoding: Encoding = None, is_alone: bool = F
     """
     if callable(encoding):
         return encoding(raw)
-    found = json.detect_encoding(raw)
+    found: str = json.detect_encoding(raw)
     if encoding and found == "utf-8" and (raw.isascii() or not _is_utf8(raw)):
         found = encoding
     try:

@@ -162,7 +162,7 @@ def _cross_entropy(logits: Tensor, y: Tensor, share: Tensor) -> tuple[Tensor, Te
         return d[..., 1:], losses
     # With few classes, a softmax across the last axis takes three times as long.
     logs, share = logits.mT.log_softmax(1), share.unsqueeze(1)
-    targets = torch.zeros_like(logs).scatter_(1, y.unsqueeze(1), -1).mul_(share)   # a GPU may sort to scatter a tensor
+    targets = torch.zeros_like(logs).scatter_(1, y.unsqueeze(1), -1).mul_(share)  # a GPU may sort to scatter a tensor
     losses = (logs * targets).sum((1, 2))
     return targets.addcmul_(logs.exp_(), share).mT, losses
 

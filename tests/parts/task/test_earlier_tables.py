@@ -65,7 +65,7 @@ def made(case, folder):
     if isinstance(SOURCES[case], pd.DataFrame):
         return fl.from_frame(SOURCES[case], "ill", **ROLES)
     (folder / "people.csv").write_bytes(SOURCES[case])
-    return fl.from_file(folder / "people.csv", "ill", **ROLES)
+    return fl.from_file(folder / "people.csv", "ill", encoding="cp1252" if case == "stray byte" else None, **ROLES)
 
 
 @pytest.mark.parametrize("case", FINGERPRINTS)

@@ -29,7 +29,7 @@ def written(folder, encoding, name="a.csv", cities=None):
 
 
 def cities(task):
-    return task.table_schema()["columns"][1]["values"]
+    return task.table_schema()["columns"][-1]["values"]
 
 
 @pytest.mark.parametrize("encoding", CITIES)
