@@ -40,13 +40,11 @@ class Division(NamedTuple):
             pieces of one training set. Entries with the same client belong together.
         test: The entries that form the test set. Empty if `test=` was given.
         notes: What the user must be told.
-        test_note: The one of them that names the test set.
     """
 
     train: dict[Any, str]
     test: list[Any]
     notes: list[str]
-    test_note: str = ""
 
 
 def is_share(test: Any) -> bool:
@@ -202,7 +200,7 @@ def divide(names: Mapping[Any, str], test: Any = None) -> Division:
         (chosen, "used as the test set, not for training"),
         ([key for key in held if held[key] != best], "not used, since there is another test set"),
         (doubtful, TRAINED)) if keys]
-    return Division(train, chosen, notes, notes[0] if chosen else "")
+    return Division(train, chosen, notes)
 
 
 def marked(values: Iterable[Any], test: Any) -> tuple[list[str], list[str]]:

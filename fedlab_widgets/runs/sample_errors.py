@@ -144,8 +144,7 @@ def _attributes(run: StoredRun, plan: Plan, rows: Tensor, clients: Tensor | None
         if (index < 0).any():   # a separate validation set, whose samples are numbered as the test set's are
             index = rows - len(data.training_rows)
     frame = pd.DataFrame(index=range(len(rows))) if world.reads_tokens else original_columns(data, x, rows)
-    is_table = bool(frame.shape[1])
-    roles: Any = preparation.roles if (preparation := run._folder.preparation()) else {}
+    is_table, roles = bool(frame.shape[1]), (run._folder.schema() or {}).get("roles", {})
     if given is not None:
         for name, column in _given(given, data, clients is None).iloc[index.numpy()].items():
             frame[name] = column.array

@@ -26,8 +26,7 @@ def export(plan: Plan, state: RunState, table: SiteTable, folder: Path) -> None:
     (world, rows), offsets = plan.predictors(state, plan.panel), plan.logit_offsets(state)
     model = FinalModel(
         world.module(rows[0], share_frozen=False), task, data.kind, [*task.labels], [*data.groups], [*data.x.shape[1:]],
-        partial(task.prediction, data=data), table.preparation(task.scales),
-        None if offsets is None else offsets[0].clone(),
+        partial(task.prediction, data=data), table.stored(task.scales), None if offsets is None else offsets[0].clone(),
         f"personalised model of {task.clients[int(plan.panel)]}" if e.own_models else "global model", state.round,
         runs_user_code(e.net), e.own_models)
     refuse_undeclared(model, e)

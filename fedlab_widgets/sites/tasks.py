@@ -107,7 +107,7 @@ def simulated(tables: Mapping[str, SiteTable], schema: Schema) -> arrays.Arrays:
     task = arrays.task_of(rows, {"y": schema.labels, "group": schema.groups, "client": (*tables,)}, "simulated sites",
                           False, groups=schema.groups, **schema.task_fields(), undeclared_scales=tuple(schema.unscaled),
                           made_by="fl.Sites.simulated with the same files and schema")
-    arrays.put_preparation(task, schema.preparation(scales))
+    arrays.put_schema(task, schema.stored(scales))
     return task
 
 

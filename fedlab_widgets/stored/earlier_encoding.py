@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from itertools import cycle, islice, product
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..core.decoding import Decoded, NotUnicode, as_utf8
-
-if TYPE_CHECKING:
-    from ..readers.tables.preparation import Preparation
 
 MOST_TRIED = 81  # ways to give each file one of the recorded encodings
 MARKS = {b"\xef\xbb\xbf": "utf-8-sig", b"\xff\xfe\0\0": "utf-32", b"\0\0\xfe\xff": "utf-32"}
@@ -29,14 +26,13 @@ def decoded_as_in_0_9(raw: bytes) -> Decoded:
     return Decoded(raw.decode("latin-1").translate(WINDOWS).encode(), "cp1252")
 
 
-def decoders_for(preparation: Preparation | None) -> Iterator[Callable[[bytes], Decoded]]:
+def decoders_for(schema: Mapping[str, Any]) -> Iterator[Callable[[bytes], Decoded]]:
     """The ways in which a stored run's files may have been decoded. Its fingerprint tells which it was.
 
     0.10 guessed an encoding for each file, and recorded the distinct ones. Read the files with each decoder before
     asking for the next.
     """
-    forms: Any = preparation.files if preparation else ()
-    recorded = [*dict.fromkeys(form["encoding"] for form in forms if "encoding" in form)]
+    recorded = [*dict.fromkeys(file["encoding"] for file in schema.get("files", ()) if "encoding" in file)]
     legacy = [each for each in recorded if not each.lower().startswith("utf")]
     files: dict[int, None] = {}  # that are not in Unicode, by their hashes
 

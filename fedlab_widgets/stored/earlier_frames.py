@@ -1,7 +1,7 @@
 """The samples of a stored run, made again from a table that this process has been given.
 
-However an earlier version chose and scaled its features, its run folder has their preparation, and its task has the
-kind and the mask of the rows. Applying those repeats no earlier rule, and the fingerprint tells if it is the table.
+However an earlier version chose and scaled its features, its run folder has their schema, and its task has the kind and
+the mask of the rows. Applying those repeats no earlier rule, and the fingerprint tells whether the table is the one.
 """
 
 from __future__ import annotations
@@ -11,22 +11,20 @@ import warnings
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from itertools import product
 from pathlib import Path
 from typing import Any
 
 from ..parts.task import arrays
 from ..parts.task.array_store import Rows
-from ..parts.task.frame_task import frame_task
+from ..parts.task.frame_features import column_kinds, feature_kinds, reading_schema
+from ..parts.task.frame_plan import Layout
+from ..parts.task.frame_roles import Request, roles_of
+from ..parts.task.frame_rows import usable_rows
+from ..parts.task.frame_samples import frame_task
+from ..parts.task.frame_split import split_of
 from ..parts.task.objective import Options
 from ..readers import splits
-from ..readers.frames.plan import Plan, fitted, preparation_of, sorts_of
-from ..readers.frames.roles import Request, Roles, roles_of
-from ..readers.frames.rows import FrameRows, split_of, training_rows, usable_rows
-from ..readers.tables.columns import Column
-from ..readers.tables.frame_columns import counts_rows, gaps_of
-from ..readers.tables.person_columns import identifies_persons
-from ..readers.tables.preparation import Preparation
+from ..readers.tables.frame_columns import gaps_of, learnt_of
 from ..readers.tables.table import Table
 from . import earlier_tables
 from .earlier_encoding import decoders_for
@@ -47,33 +45,30 @@ class GivenTable:
 
     def rebuilds(self, stored: arrays.Arrays) -> bool:
         """Whether the table gives the samples of a stored task. They then live as long as this object."""
-        key = stored.sha256, stored.sha256 in arrays.STORED_PREPARATIONS
+        key = stored.sha256, stored.sha256 in arrays.STORED_SCHEMAS
         if key not in self._rebuilt:
             with warnings.catch_warnings(action="ignore"):
                 self._rebuilt[key] = self._samples_of(stored)
         return self._rebuilt.get(key) is not None
 
     def _samples_of(self, stored: arrays.Arrays) -> Rows | None:
-        preparation = arrays.stored_preparation(stored)
-        for read, how in self._readings(preparation):
+        stored_schema = arrays.STORED_SCHEMAS.get(stored.sha256, dict)() or {}
+        for read, decoding in self._readings(stored_schema):
             with suppress(ValueError, TypeError, LookupError, OSError):  # then it is another table
-                table = _with_units_as_text(read(**how), preparation)
-                for plan in _plans(table, self._request_for(read, stored), stored, preparation):
-                    task = frame_task(plan, stored.title, False, self.options)[0]
+                table = _with_units_as_text(read(**decoding), stored_schema)
+                for layout, schema in _layouts(table, self._request_for(read, stored), stored):
+                    task = frame_task(layout, schema, stored.title, False, self.options)[0]
                     if arrays.same_data(task, stored.sha256):
-                        arrays.PREPARATIONS[stored.sha256] = plan.preparation
+                        arrays.SCHEMAS[stored.sha256] = schema
                         return arrays.ROWS[stored.sha256]
         return None
 
-    def _readings(self, preparation: Preparation | None) -> Iterator[tuple[Callable[..., Table], dict[str, Any]]]:
+    def _readings(self, schema: Mapping[str, Any]) -> Iterator[tuple[Callable[..., Table], dict[str, Any]]]:
         """Each way to load the table, with its arguments."""
-        has_files = preparation is None or any("encoding" in file for file in preparation.files)
-        is_current = preparation is not None and preparation.lenient
+        has_files = any("encoding" in file for file in schema.get("files", ()))
         for read in filter(None, (self.load, self.undivided)):
-            if has_files and not is_current:
-                yield read, {"as_in_0_10": True}
-                yield from ((read, {"as_in_0_10": True, "encoding": each}) for each in decoders_for(preparation))
             yield read, {}
+            yield from ((read, {"encoding": each}) for each in decoders_for(schema) if has_files)
         if self.earlier:
             yield self.earlier, {}
 
@@ -88,42 +83,28 @@ class GivenTable:
         return self.request._replace(kind=stored.kind, test=test, validation=validation)
 
 
-def _with_units_as_text(table: Table, preparation: Preparation | None) -> Table:
+def _with_units_as_text(table: Table, schema: Mapping[str, Any]) -> Table:
     """Up to 0.9, a column of values such as "37.6 mm" held categories."""
-    texts = {column.name for column in (preparation.columns if preparation else ()) if column.sort == "text"}
+    texts = {column["name"] for column in schema.get("columns", ()) if column["sort"] == "text"}
     names = [name for file in table.files for name, how in file["formats"].items() if "unit" in how]
     return replace(table, frame=table.with_identifiers(name for name in names if str(name) in texts))
 
 
-def _plans(table: Table, request: Request, stored: arrays.Arrays, preparation: Preparation | None) -> Iterator[Plan]:
+def _layouts(table: Table, request: Request, stored: arrays.Arrays) -> Iterator[tuple[Layout, dict[str, Any]]]:
     """A stored task does not say whether its test set was drawn before or after rows were dropped."""
-    is_lenient = preparation is not None and preparation.lenient
-    roles = roles_of(table, request, finds_persons=is_lenient)
+    roles = roles_of(table, request)
     among = None if roles.sensitive is None else ~gaps_of(table.identifiers(roles.sensitive))
-    among = splits.unpacked(stored.used) if stored.used else among
-    if preparation:  # only its columns' gaps have dropped rows
-        roles = roles._replace(others=[name for name in table.frame if str(name) in preparation.names])
-    rows = usable_rows(table, roles if preparation else roles._replace(others=[]), request, among)
-    drawn_from = (rows.labelled, rows.used.mask)[: 1 + (rows.labelled != rows.used.mask).any()]
-    for labelled, is_0_9 in product(drawn_from, (False,) if preparation else (False, True)):
-        split = split_of(roles, rows._replace(labelled=labelled), None)
+    rows = usable_rows(table, roles, request, splits.unpacked(stored.used) if stored.used else among)
+    if schema := arrays.STORED_SCHEMAS.get(stored.sha256, dict)():
+        columns = schema["columns"]
+    else:  # a spec without its run folder; 0.9 fitted all columns without a role on all rows
+        free = [name for name in table.frame if name in (*roles.others, *roles.personal)]
+        kinds = feature_kinds(column_kinds(table, roles._replace(others=free, personal=[]), rows), roles, rows)
+        columns = [learnt_of(rows.frame[name], kind) for name, kind in kinds.items()]
+    names = {column["name"] for column in columns}
+    reading = reading_schema(table, roles, rows, [name for name in table.frame if str(name) in names])
+    for drawn_from in (rows.labelled, rows.used.mask)[: 1 + (rows.labelled != rows.used.mask).any()]:
+        split = split_of(roles, rows._replace(labelled=drawn_from), None)
         split = split._replace(splitting=replace(split.splitting, checks_ids=False))
-        if preparation:
-            names = {str(name): name for name in roles.others}
-            columns = {names[column.name]: column for column in preparation.columns}
-        else:  # a spec without its run folder
-            columns = _columns_then(table, roles, rows, slice(None) if is_0_9 else training_rows(rows, split), is_0_9)
-        rebuilt = replace(preparation_of(table, roles, rows, columns), lenient=is_lenient)
-        yield Plan(request, roles, rows, split, rebuilt, table.join)
-
-
-def _columns_then(table: Table, roles: Roles, rows: FrameRows, trained: Any, keeps_names: bool) -> dict[Any, Column]:
-    """Up to 0.10 a time was a feature, and up to 0.9 so were names, fitted on all rows."""
-    free = {*roles.others, *getattr(roles.split_by["split_by_time"], "columns", ())}
-    if not keeps_names:
-        personal = (
-            name for name in free if identifies_persons(table.frame[name]) and not counts_rows(table.frame[name])
-        )
-        free -= {*personal} - {*roles.included}
-    others = [name for name in table.frame if name in free]
-    return fitted(rows.frame, sorts_of(table, roles._replace(others=others), rows), trained)
+        layout = Layout(request, roles, rows, split, reading, table.join)
+        yield layout, layout.schema(columns)

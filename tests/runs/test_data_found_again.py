@@ -28,7 +28,7 @@ def restart(tmp_path, monkeypatch):
     """Enters a project. The function forgets what the test has read, as a new process would."""
     (tmp_path / "project").mkdir()
     monkeypatch.chdir(tmp_path / "project")
-    stores = (arrays.ROWS, arrays.PREPARATIONS, arrays.REREADERS, origin._ORIGINS)
+    stores = (arrays.ROWS, arrays.SCHEMAS, arrays.REREADERS, origin._ORIGINS)
     before = [set(store) for store in stores]
 
     def forget():

@@ -91,8 +91,8 @@ def test_following_the_refusal_gives_an_export_without_rare_or_exact_values(argu
     content = b"".join(file.read_bytes() for file in folder.rglob("*") if file.is_file())
     assert b"Fabry" not in content and b"migalastat" not in content
     columns = json.loads((folder / "model.json").read_text())["schema"]["columns"]
-    assert [c["name"] for c in columns if c["sort"] == "date"] == ([] if "split_by_time" in arguments else ["seen"])
-    assert {c["deviation"] for c in columns if "deviation" in c} <= {5, 10, 20, 50, 100, 200, 500}
+    assert [c["name"] for c in columns if c["sort"] == "date"] == ["seen"]
+    assert {c["deviation"] for c in columns if "deviation" in c} <= {10, 100, 1000}
     assert run.predict("visits.csv").tolist() == pytest.approx(run.predict(VISITS).tolist())
     with pytest.raises(fl.BadInput, match="no column names"):
         run.predict(VISITS.values)
@@ -153,12 +153,13 @@ def test_a_table_that_no_schema_describes_is_refused_without_one():
     assert not isinstance(refusal(trained(task)), Undeclared)
 
 
-def test_a_stored_run_is_refused_without_its_data(monkeypatch):
-    task = fl.from_frame(VISITS[["age", "diagnosis", "ill"]], "ill", name="stored")
+@pytest.mark.parametrize("feature", ["age", "diagnosis"])
+def test_a_stored_run_is_refused_without_its_data(feature, monkeypatch):
+    task = fl.from_frame(VISITS[[feature, "ill"]], "ill", name="stored")
     path = trained(task).path
     monkeypatch.delitem(array_store.ROWS, task.sha256)
     error = refusal(fl.open_run(path))
-    assert "Fabry" not in str(error) and not isinstance(error, Undeclared)
+    assert "Fabry" not in str(error) and isinstance(error, Undeclared) == (feature == "age")
 
 
 @pytest.mark.slow
@@ -196,7 +197,7 @@ def test_a_run_with_a_schema_reads_new_rows_in_the_formats_of_its_training_file(
 
 def test_a_model_that_knows_no_file_refuses_a_number_that_can_be_read_in_two_ways(refused):
     schema = fl.Schema(outcome="y", labels=[0, 1], numbers={"a": (0, 1), "b": (0, 1)})
-    about = {"input": "table", "schema": schema.preparation().to_json()}
+    about = {"input": "table", "schema": schema.stored()}
 
     def read(row):
         return next(model_inputs(b"a;b\n" + row, about, Tools()).batches)[0].tolist()

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from ...core.data.client_data import Data
-from ...readers.tables.columns import Column
 from .synthetic_table import Table
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import
 
 
-def as_frame(table: Table, data: Data, learnt: Sequence[Column]) -> pd.DataFrame:
+def as_frame(table: Table, data: Data, learnt: list[dict] | None) -> pd.DataFrame:
     """A column for each of the task's, and `outcome` and, where there are several, `group` with their names.
 
     A number is the middle of its bin, in its own units. `learnt`, what `fl.from_frame` learnt of the columns, is needed
@@ -27,8 +25,8 @@ def as_frame(table: Table, data: Data, learnt: Sequence[Column]) -> pd.DataFrame
     found: dict[str, Any] = {}
     columns = [c for c in table.marginals.columns if c.width]
     if learnt and not any(c.levels for c in columns):
-        ends = np.cumsum([len(c.features) for c in learnt])
-        found = {c.name: _values(some, c) for c, some in zip(learnt, np.split(x, ends[:-1], axis=1), strict=True)}
+        ends = np.cumsum([len(c["features"]) for c in learnt])
+        found = {c["name"]: _values(some, c) for c, some in zip(learnt, np.split(x, ends[:-1], axis=1), strict=True)}
     else:
         codes = table.marginals.codes(table.x.detach().flatten(1), table.y.detach(), table.group.detach())
         for c, code in zip(columns, codes.T.tolist(), strict=False):
@@ -44,10 +42,10 @@ def as_frame(table: Table, data: Data, learnt: Sequence[Column]) -> pd.DataFrame
     return pd.DataFrame(found)
 
 
-def _values(x: np.ndarray, column: Column) -> np.ndarray:
+def _values(x: np.ndarray, column: dict) -> np.ndarray:
     """The values [rows] that some features [rows, k] were made of."""
-    if column.sort == "text":
-        held = column.held
+    held = column["held"]
+    if column["sort"] == "text":
         return np.array(held)[x.argmax(1)] if len(held) > 1 else np.where(x[:, 0] > 0.5, held[0], "other")
-    values = x[:, 0] * column.deviation + column.mean
-    return np.where(x[:, -1] > 0.5, np.nan, values) if len(column.features) > column.varies else values
+    values = x[:, 0] * column["deviation"] + column["mean"]
+    return np.where(x[:, -1] > 0.5, np.nan, values) if column["features"][-1].endswith(" is missing") else values

@@ -18,5 +18,4 @@ def synthetic(run: StoredRun) -> pd.DataFrame:
         raise BadInput(f"this run has net = {run.experiment.net._title}, which is not a synthetic table; run the "
                        "recipe 'private-gsd' for synthetic data")
     data = rows_of(run.experiment.task)
-    preparation = RunFolder(run.path).preparation()
-    return as_frame(cast(Table, run.model()), data, preparation.columns if preparation else ())
+    return as_frame(cast(Table, run.model()), data, RunFolder(run.path).columns())

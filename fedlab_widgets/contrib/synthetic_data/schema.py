@@ -14,7 +14,7 @@ import numpy as np
 
 from ...core.data.client_data import Data
 from ...core.errors import BadInput
-from ...readers.tables.columns import GAP, NumberColumn
+from ...readers.tables.table_schema import GAP
 
 Bounds = Mapping[str, Sequence[float]]
 
@@ -127,14 +127,14 @@ def _feature_columns(data: Data, bins: int, bounds: Bounds) -> Iterator[Column]:
 def _table_columns(data: Data, bins: int, bounds: Bounds) -> Iterator[Column]:
     at = 0
     for learnt in data.columns:
-        name, width = learnt.name, len(learnt.features)
-        if learnt.sort == "text":
-            texts = learnt.held if width > 1 else learnt.values or ("other", *learnt.held)
+        name, width = learnt["name"], len(learnt["features"])
+        if learnt["sort"] == "text":
+            texts = learnt["held"] if width > 1 else learnt.get("values", ["other", *learnt["held"]])
             yield Column(name, at, width, len(texts), levels=_categories(texts))
-        elif not learnt.varies:   # one value, or missing
-            yield Column(name, at, 1, 2, levels=(_level(learnt.median, learnt), None))
+        elif name not in learnt["features"]:   # one value, or missing
+            yield Column(name, at, 1, 2, levels=(_level(learnt["median"], learnt), None))
         else:
-            mean, deviation, whole = learnt.mean, learnt.deviation, learnt.whole
+            mean, deviation, whole = learnt["mean"], learnt["deviation"], learnt.get("whole", False)
             edges = bounds.get(name)
             if edges is None:
                 low, high = (float(end) * deviation + mean for end in data.x[:, at].aminmax())
@@ -162,10 +162,10 @@ def _binned(column: Column, given: Sequence[float], bins: int, whole: bool, mean
                    centres=tuple((level - mean) / deviation for level in levels))
 
 
-def _level(value: float, learnt: NumberColumn) -> Any:
-    if learnt.sort == "date":
+def _level(value: float, learnt: dict) -> Any:
+    if learnt["sort"] == "date":
         return np.datetime64(round(value * 86_400), "s")
-    return round(value) if learnt.whole else value
+    return round(value) if learnt.get("whole") else value
 
 
 def _categories(texts: Sequence[str]) -> tuple[Any, ...]:

@@ -74,7 +74,7 @@ class Data:
     activation: Activation = ""    # what a trial batch showed the model's predictions to be
     ignore_index: int = IGNORE     # target of pixels or tokens that do not count
     class_axis: int | None = None  # of per-pixel or per-token outputs: 1 or -1; by their shape if None
-    columns: tuple[Any, ...] = ()   # those of the `Preparation` that made the features of a table, if one did
+    columns: tuple[dict, ...] = ()   # how the features were made from a table's columns, if they were
     feature_scales: tuple[tuple[str, float, float], ...] = ()   # without `columns`: (feature, mean, std) it had before
     origin: Tensor | None = None   # int64 [N]: equal for training samples that are one sample; None if all are distinct
     client_columns: tuple[tuple[int, ...], ...] = ()   # in vertical FL: each client's positions on the last axis of x

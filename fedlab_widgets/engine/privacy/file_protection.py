@@ -4,26 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from ...core.spec.guarantee import FILE_SIZES, PERSON_AT_CLIENT, SEVERAL_CLIENTS, UNPROTECTED_FILE, Caveat, Guarantee
 from ...core.spec.part import built_in_name
 from ...core.spec.problem import Problem
+from ...core.spec.secrecy import chosen_secrecy
 from ...core.text import listed
 from ...parts.partition.base import nested, unpooled
-from ...parts.partition.iid import IID
 from ...parts.task.base import Task
 from ...parts.task.preprocessing import data_dependent_steps, statistics_fix
-from ..build_world import split_task, splits_by_hash
+from ..build_world import split_task
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
 UNTUNED = "neither the initial weights nor the settings were trained or tuned on this file"
 NEEDS_HASHES = Problem(
-    "one row can move others into another set or to another client",
-    "set evaluate__hash_split=True, also in any run that you compare it with",
-    changes=[{"evaluate__hash_split": True}],
+    "one row can move others into another set or to another client", "pass secret_noise=True to the mechanism"
 )
 
 
@@ -33,8 +31,8 @@ def has_file(e: Experiment) -> bool:
 
 
 def file_caveat(e: Experiment) -> Caveat | None:
-    """Why a run that was asked to protect the file, by a schema or a split by hashes, does not."""
-    is_asked = e._has_secret_noise and has_file(e) and (splits_by_hash(e) or e.task._has_schema)
+    """Why a run that was asked to protect the file, by a schema or `secret_noise=True`, does not."""
+    is_asked = e._has_secret_noise and has_file(e) and (chosen_secrecy(e) or e.task._has_schema)
     if not is_asked or not (problems := file_problems(e)):
         return None
     findings, fixes = joined(problems)
@@ -52,15 +50,6 @@ def file_problems(e: Experiment) -> list[Problem]:
     problems = [*_problems(e, split_task(e))]
     with_hashes = [*_problems(e, e.task._for_secret_noise())]
     return problems if not problems or problems == with_hashes else [NEEDS_HASHES, *with_hashes]
-
-
-def problems_once_declared(e: Experiment, is_table: bool) -> list[Problem]:
-    """The `file_problems` that remain once the scales are public: in a table's schema, or applied to the targets."""
-    public: dict[str, Any] = {"target_mean": (), "target_std": ()}
-    if is_table:
-        is_by_time = e.task.reader_arguments.get("split_by_time", "False") != "False"
-        public |= {"undeclared_scales": (), "own_hashes": "never" if is_by_time else "always"}
-    return file_problems(e.model_copy(update={"task": e.task.model_copy(update=public)}))
 
 
 def for_file(guarantee: Guarantee, e: Experiment) -> Guarantee:
@@ -87,10 +76,7 @@ def _problems(e: Experiment, task: Task) -> Iterator[Problem]:
     if e.net.public_rows or e.local.common_rows:
         yield Problem("some rows are set aside and used without noise", "choose a model and a method that need none")
     if e.evaluate.monitored:
-        off = {"evaluate__keep_best": False, "evaluate__patience": None, "evaluate__target": None}
-        yield Problem(
-            "exact metrics choose the model's round", "turn off keep_best, patience and target", changes=[off]
-        )
+        yield Problem("exact metrics choose the model's round", "turn off keep_best, patience and target")
 
 
 def _split_problems(e: Experiment, task: Task) -> Iterator[Problem]:
@@ -101,8 +87,6 @@ def _split_problems(e: Experiment, task: Task) -> Iterator[Problem]:
     protects_whole_persons = e.local.protects_persons or not e.local.protected_unit
     if not (built_in_name(partition) and partition._assigns_alone(task, protects_whole_persons)):
         fix = "set partition to 'iid'" if task._has_own_hashes else "use the clients that your data define"
-        iid = IID(**{name: value for name, value in nested(partition)[0] if name == "clients" and value})
-        finding = f"with partition = {partition._title}, one row can move others to another client"
-        yield Problem(finding, fix, changes=[{"partition": iid}] * task._has_own_hashes)
+        yield Problem(f"with partition = {partition._title}, one row can move others to another client", fix)
     if e.local.protected_unit == "label" and task._has_own_hashes:
         yield Problem("a row's label decides its set and its client", "pass your own test=, validation= and client=")

@@ -56,7 +56,7 @@ def some_samples(data: Data) -> tuple[Tensor, Tensor]:
 
 def features_where(data: Data, test: Callable[[int, Tensor], bool]) -> str:
     """Name the features for which `test(position, values)` holds on some samples; "" if there are none."""
-    names = [name for column in data.columns for name in column.features] or data.features
+    names = [name for column in data.columns for name in column["features"]] or data.features
     found = [repr(names[i]) if i < len(names) else f"feature {i}"
              for i, values in enumerate(some_samples(data)[0].cpu().T.contiguous()) if test(i, values)]
     return ", ".join(found) if len(found) <= 5 else f"{', '.join(found[:5])} and {len(found) - 5} more"

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple, Self
+from collections.abc import Callable
+from typing import Any, Self
 from weakref import WeakKeyDictionary
 
 import torch
@@ -11,22 +11,12 @@ from torch import nn
 
 from ...core.errors import BadInput
 from ...core.spec.part import part
-from ...core.spec.problem import Problem
 from ...core.user_code.module_copy import own_copy
 from ...core.user_code.signatures import accepts
 from ...core.user_code.user_objects import UserObject, original_of
 from .base import Net
 
-
-class Training(NamedTuple):
-    """The run that has trained a module: its folder, the fingerprint of its data, and any table's prepared columns."""
-
-    folder: str = ""
-    fingerprint: str = ""
-    columns: tuple[Any, ...] = ()
-
-
-TRAINED_ON: WeakKeyDictionary[nn.Module, Training] = WeakKeyDictionary()
+TRAINED_ON: WeakKeyDictionary[nn.Module, str] = WeakKeyDictionary()   # the fingerprint of the data of a run's model
 
 
 @part
@@ -92,23 +82,9 @@ class TorchModule(UserObject, Net):
     def snapshot(cls, value: Any) -> Any:
         return own_copy(value) if isinstance(value, nn.Module) else value
 
-    @property
-    def _training(self) -> Training:
-        module = original_of(self)
-        return TRAINED_ON.get(module, Training()) if isinstance(module, nn.Module) else Training()
-
     def _was_trained_on(self, task: Any) -> bool:
-        return bool(fingerprint := dict(task).get("sha256")) and self._training.fingerprint == fingerprint
-
-    def problems_with_data(self, plan: Any) -> Iterator[str]:
-        yield from super().problems_with_data(plan)
-        earlier, preparation = self._training, plan.experiment.task.preparation()
-        if earlier.columns and preparation and earlier.columns != preparation.columns:
-            yield Problem(
-                f"net = {self.title} was trained on a table with other scales, categories or columns, so its weights "
-                "would mean something else here",
-                f"read this table like that one, by passing schema=fl.open_run({earlier.folder!r}) to its reader",
-                "net task")
+        module, fingerprint = original_of(self), dict(task).get("sha256")
+        return bool(fingerprint) and isinstance(module, nn.Module) and TRAINED_ON.get(module) == fingerprint
 
     def build(self, inputs: torch.Size, outputs: int) -> nn.Module:
         model = self.value

@@ -65,7 +65,7 @@ class ByColumns(Partition):
             return self._checked(self.columns, data)
         parties: dict[str | None, list[str]] = {}
         for column in data.columns:
-            parties.setdefault(column.party, []).append(column.name)
+            parties.setdefault(column.get("party"), []).append(column["name"])
         if parties and None not in parties and self.clients in (None, ByColumns().clients, len(parties)):
             return tuple(map(tuple, parties.values()))
         if (clients := self.clients or 1) > len(names):
@@ -114,7 +114,7 @@ class ByColumns(Partition):
 
 def _positions(data: Data) -> dict[int | str, list[int]]:
     """The positions on the inputs' last axis that each column has become. Features "column=value" are one-hot."""
-    names = ([column.name for column in data.columns for _ in column.features]
+    names = ([column["name"] for column in data.columns for _ in column["features"]]
              or [feature.partition("=")[0] for feature in data.features])
     found: dict[int | str, list[int]] = {}
     for i in range(width := data.x.shape[-1]):

@@ -62,7 +62,7 @@ def from_arrays(
     classes come in long blocks, so that a class would be on only one side, each client's classes are cut separately.
 
     Args:
-        X: Features, shape [n, ...]. The columns of a data frame are matched by name in held-out and new frames.
+        X: Features, shape [n, ...].
         y: Targets, shape [n, ...]; None for unlabelled data, which only a clustering can use.
         group: The sensitive attribute, shape [n], or [n, k] for the combinations of several. It is not a feature
             unless X contains it too.
@@ -108,7 +108,7 @@ def from_arrays(
     test, validation, split_by_time, split_by_id = map(without_tensors, (test, validation, split_by_time, split_by_id))
     options = Options(kind, loss, metrics, higher_is_better, output, probabilities, class_axis, positive)
     x, integer_inputs = features("X", X)
-    group, columns = one_group_each(group), _column_names(X)
+    group = one_group_each(group)
     table = SampleTable(
         x,
         target=None if y is None else per_sample("y", y, len(x), scalar=False, gaps=True),
@@ -117,8 +117,8 @@ def from_arrays(
         order=declared_order(target=y, group=group, client=client),
     )
     splitting = Splitting(
-        _held_out("test", test, table, unlabelled, columns),
-        _held_out("validation", validation, table, unlabelled, columns),
+        _held_out("test", test, table, unlabelled),
+        _held_out("validation", validation, table, unlabelled),
         split_by_time,
         split_by_id,
         unlabelled,
@@ -141,23 +141,7 @@ def from_arrays(
     spellings = [note for column, names in made.names.items() for note in alike(column, names)]
     warn_user(name, [*made.notes, *spellings, *_scale_notes(x, integer_inputs)])
     text_labels = has_text_labels(made.task.labels, complete.target)
-    fields = {"integer_inputs": integer_inputs, "text_labels": text_labels, "column_names": columns}
-    return made.task.model_copy(update=fields)
-
-
-def _column_names(x: Any) -> tuple[str, ...]:
-    """Those of a data frame, if they are distinct texts."""
-    names = tuple(getattr(x, "columns", ()))
-    return names if all(isinstance(name, str) for name in names) and len({*names}) == len(names) else ()
-
-
-def _in_order(argument: str, x: Any, columns: tuple[str, ...]) -> Any:
-    """A held-out frame with its columns in the order of the training frame's."""
-    if not (columns and (names := _column_names(x))):
-        return x
-    if {*names} != {*columns}:
-        raise BadInput(f"{argument} has the columns {[*names]!r:.120}; give those of X, {[*columns]!r:.120}")
-    return x[[*columns]]
+    return made.task.model_copy(update={"integer_inputs": integer_inputs, "text_labels": text_labels})
 
 
 def _scale_notes(x: np.ndarray, integer_inputs: bool) -> Iterator[str]:
@@ -170,12 +154,12 @@ def _scale_notes(x: np.ndarray, integer_inputs: bool) -> Iterator[str]:
         )
 
 
-def _held_out(argument: str, given: Any, train: SampleTable, unlabelled: Any, columns: tuple[str, ...]) -> Any:
+def _held_out(argument: str, given: Any, train: SampleTable, unlabelled: Any) -> Any:
     """`test=` or `validation=` as a table of its labelled samples. A fraction or a mask stays as it is."""
     if isinstance(given, Mapping) and given:
-        tables = [_separate_set(f"{argument}[{name!r}]", each, train, columns, name) for name, each in given.items()]
+        tables = [_separate_set(f"{argument}[{name!r}]", each, train, name) for name, each in given.items()]
     elif splits.is_pair(given) or train.target is None and getattr(given, "ndim", 0) > 1:
-        tables = [_separate_set(argument, given, train, columns)]
+        tables = [_separate_set(argument, given, train)]
     else:
         return given
     samples = SampleTable.joined(tables).numbered()
@@ -185,13 +169,7 @@ def _held_out(argument: str, given: Any, train: SampleTable, unlabelled: Any, co
     return samples if train.target is not None else replace(samples, target=None)
 
 
-def _separate_set(
-    argument: str,
-    given: Any,
-    train: SampleTable,
-    columns: tuple[str, ...],
-    client: Any = None,
-) -> SampleTable:
+def _separate_set(argument: str, given: Any, train: SampleTable, client: Any = None) -> SampleTable:
     if not splits.is_pair(given):
         given = (given, np.zeros(len(given))) if train.target is None else (given,)
     needed = 2 if train.group is None else 3
@@ -201,7 +179,7 @@ def _separate_set(
             f"{argument} has {len(given)} entries. Give (X, y, group) if the task has groups, else (X, y). If it "
             "has clients, the samples' clients may follow."
         )
-    x = features(f"{argument} X", _in_order(f"{argument} X", given[0], columns))[0]
+    x = features(f"{argument} X", given[0])[0]
     y = per_sample(f"{argument} y", given[1], len(x), scalar=False)
     targets = (len(train),) if train.target is None else train.target.shape
     for name, shape, trained in (("x", x.shape, train.input.shape), ("y", y.shape, targets)):

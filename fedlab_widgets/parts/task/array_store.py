@@ -33,7 +33,6 @@ class Rows(dict[str, np.ndarray]):
         photos: The original images, if this process has read them from files.
         positions: If this process has read them, where the samples were that no fingerprinted array locates: those of
             a separate "test" or "validation" set, or all "texts".
-        persons: If a table's IDs were recognised, a number for the person of each of its samples.
         table: The table that they were made of, if any.
         origin: The files that this process last read them from.
         hashed: What the fingerprint covers after the title, step by step: arrays, and the names of their codes.
@@ -42,7 +41,6 @@ class Rows(dict[str, np.ndarray]):
     title = ""
     photos: PhotoSet | None = None
     positions: Mapping[str, np.ndarray] = {}
-    persons: np.ndarray | None = None
     table: GivenTable | None = None
     origin: Origin | None = None
     hashed: tuple[tuple[tuple[str, ...], Mapping[str, tuple[str, ...]]], ...] = ()

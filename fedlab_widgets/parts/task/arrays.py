@@ -7,7 +7,7 @@ import ast
 import dataclasses
 import hashlib
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 from weakref import finalize
 
 import numpy as np
@@ -34,14 +34,11 @@ from .base import NODE
 from .noisy_evaluation import noise_notes
 from .supervised import Supervised
 
-if TYPE_CHECKING:
-    from ...readers.tables.preparation import Preparation
-
-PREPARATIONS: dict[str, Preparation] = {}   # of the tasks that were made from tables, by fingerprint
+SCHEMAS: dict[str, dict] = {}   # of the tasks that were made from tables, by fingerprint; see `table_schema`
 REREADERS: dict[str, Callable[[], None]] = {}   # by fingerprint, what reads the files of a stored run again
-STORED_PREPARATIONS: dict[str, Callable[[], Preparation | None]] = {}   # by fingerprint, what reads a stored run's
+STORED_SCHEMAS: dict[str, Callable[[], dict | None]] = {}   # by fingerprint, what reads a stored run's schema
 SPLIT_KEYS = ("times", "ids", "held_out", HASHES)
-STORAGE = ("keep_rows", "memory_only", "text_labels", "column_names")   # fields that change no result
+STORAGE = ("keep_rows", "memory_only", "text_labels")   # fields that change no result
 NAMING = ("name", "test", "validation", "table", "encoding")   # arguments whose effect the rows and fields show
 UNTITLED = "my data"
 
@@ -57,9 +54,9 @@ class NotLoaded(BadInput):
 
 @dataclasses.dataclass(frozen=True)
 class _Own:
-    """The preparation of one task object. Tables with other names or units can have the same rows and fingerprint."""
+    """The schema of one task object. Tables with other names or units can have the same rows and fingerprint."""
 
-    preparation: Preparation | None = dataclasses.field(default=None, compare=False)
+    schema: dict | None = dataclasses.field(default=None, compare=False)
 
 
 @part
@@ -101,9 +98,6 @@ class Arrays(Supervised):
         None, title="undeclared scales", json_schema_extra=OMIT_DEFAULT,
         description="if there is a schema, the numeric columns whose scales were taken from the data")
 
-    column_names: tuple[str, ...] = Field((), repr=False, title="column names", json_schema_extra=OMIT_DEFAULT,
-                                          description="those of a frame of features, by which new rows are matched")
-
     _own: _Own = PrivateAttr(_Own())
 
     def model_post_init(self, _context):
@@ -128,7 +122,7 @@ class Arrays(Supervised):
             samples = training_size(self.shape[0], self.appended)
         return Sizes(samples, shape=() if self.byte_texts else self.shape[1:], classes=max(len(self.labels), 2),
                      clients=len(self.clients) if client is None else int(client.max()) + 1,
-                     is_scaled=self.preparation() is not None,
+                     is_scaled=schema_of(self) is not None,
                      adapts_epochs=self.kind in ("classification", "regression", "multilabel"))
 
     @property
@@ -205,8 +199,7 @@ class Arrays(Supervised):
         test_client = None if client is None else torch.from_numpy(rows.get(TEST_CLIENT, rows["client"][test.numpy()]))
         data = Data(_floats(x[~test]), y[~test], group[~test], _floats(x[test]), y[test], group[test], client=client,
                     source_size=len(given), integer_inputs=self.integer_inputs, **trained, unlabelled=unlabelled,
-                    columns=preparation.columns if (preparation := self.preparation()) else (),
-                    **self.data_fields(),
+                    columns=tuple((schema_of(self) or {}).get("columns", ())), **self.data_fields(),
                     test_client=test_client,
                     test_ids=torch.from_numpy(rows["ids"])[test[:len(rows["ids"])]] if "ids" in rows else None,
                     test_index=None if self.appended else torch.from_numpy(of_given["index"])[test])
@@ -218,7 +211,7 @@ class Arrays(Supervised):
         return _with_validation_samples(data, held | {"x": _floats(held["x"]), "y": self.scaled(held["y"]).to(y.dtype)})
 
     def _positions(self, data: Data) -> tuple[np.ndarray, np.ndarray] | None:
-        if data.index is None or (preparation := self.preparation()) and preparation.join:
+        if data.index is None or "join" in (schema_of(self) or ()):
             return None
         rows, index = rows_of(self), data.index.numpy().copy()
         if not rows.positions and (self.appended or (index < 0).any()):
@@ -245,8 +238,7 @@ class Arrays(Supervised):
 
     def _input_description(self, shape: list[int]) -> dict[str, Any]:
         images = self.image_file_schema   # the user has never seen their scaled pixels
-        about = {"input": "images", "images": images} if images else super()._input_description(shape)
-        return about | {"columns": [*self.column_names]} if self.column_names else about
+        return {"input": "images", "images": images} if images else super()._input_description(shape)
 
     def backbone_inputs(self, data):
         rows = rows_of(self)
@@ -275,8 +267,8 @@ class Arrays(Supervised):
         return {f"{what} of task = {self.title!r}": hashlib.sha256(values).hexdigest()
                 for what, values in found.items() if values is not None}
 
-    def preparation(self) -> Preparation | None:
-        return self._own.preparation or PREPARATIONS.get(self.sha256)
+    def table_schema(self):
+        return schema_of(self)
 
     @property
     def has_noisy_counts(self) -> bool:
@@ -371,8 +363,8 @@ def _serve(fingerprint: str, task: Arrays) -> bool:
     """Whether the rows with this fingerprint are the task's but for their title. It then finds them."""
     if not ROWS.get(fingerprint, Rows()).serve_as(task.sha256, task.title):
         return False
-    if fingerprint in PREPARATIONS:
-        PREPARATIONS.setdefault(task.sha256, PREPARATIONS[fingerprint])
+    if fingerprint in SCHEMAS:
+        SCHEMAS.setdefault(task.sha256, SCHEMAS[fingerprint])
     hold(task)
     return True
 
@@ -383,15 +375,14 @@ def rows_behind(parts: Iterable[object]) -> list[tuple[Arrays, dict[str, np.ndar
     return [(task, dict(rows_of(task))) for task in tasks.values()]
 
 
-def stored_preparation(task: Any) -> Preparation | None:
-    """That of a stored run on the task's table, if this process has opened one."""
-    read = STORED_PREPARATIONS.get(dict(task).get("sha256", ""))
-    return read() if read else None
+def schema_of(task: Arrays) -> dict | None:
+    """The schema of the table that a task was made from; None for a task made otherwise or in another process."""
+    return task._own.schema or SCHEMAS.get(task.sha256)
 
 
-def put_preparation(task: Arrays, preparation: Preparation) -> None:
-    """Attach a preparation to a task and its future copies. A task that is rebuilt from its spec finds the latest."""
-    task._own, PREPARATIONS[task.sha256] = _Own(preparation), preparation
+def put_schema(task: Arrays, schema: dict) -> None:
+    """Attach a schema to a task and its future copies. A task that is rebuilt from its spec finds the latest."""
+    task._own, SCHEMAS[task.sha256] = _Own(schema), schema
 
 
 def hold(task: Arrays) -> Arrays:

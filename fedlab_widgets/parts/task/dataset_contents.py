@@ -18,7 +18,7 @@ from ...core.data.client_data import Unlabelled
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.data.targets import evaluation_batch
 from ...core.errors import BadInput
-from ...core.identifiers import alike, spell
+from ...core.identifiers import alike
 from ...core.random.rng import seeded
 from ...core.user_code.fingerprint import fingerprint
 from ...readers import splits
@@ -27,8 +27,7 @@ from ...readers.held_out_clients import client_codes
 from ...readers.samples.leaks import has_windows, leak_note
 from ...readers.samples.own_hashes import row_hashes
 from ...readers.samples.sample_keys import with_keys
-from ...readers.samples.sample_table import SampleTable, declared_order, gap_note, gaps_in, ungrouped_note
-from ...readers.samples.splitting import shared_ids
+from ...readers.samples.sample_table import SampleTable, declared_order, gap_note, gaps_in
 from ...readers.torch_data.batch_format import CannotBeBatched
 from ...readers.torch_data.dataset_reader import Reader, is_hugging_face, positions_in
 from ...readers.torch_data.dataset_source import DatasetSource
@@ -39,6 +38,7 @@ from . import array_fields
 from .criteria import BINARY, CATEGORICAL
 from .dataset_request import COLUMNS, Request
 from .dataset_scan import HELD_OUT, Scan, spot_check
+from .table_encoding import ungrouped_note
 
 MAX_COPY = 2**30   # bytes of a TensorDataset that are copied for the fast paths
 SMALL_SAMPLES, SMALL_BYTES = 10_000, 2**25   # data within both limits is read in full before each run
@@ -128,16 +128,6 @@ class Contents:
         by_time, by_id = (given if isinstance(given := getattr(self.request, name), bool | None)
                           else self._values(name, train)[:own] for name in ("split_by_time", "split_by_id"))
         return with_keys(SampleTable(self.origin[:own].numpy()), by_time, by_id, as_earlier)
-
-    @cached_property
-    def shared_ids(self) -> list[str]:
-        """The refusal of each separate set whose samples have the field of IDs, with those of training samples."""
-        if "split_by_id" not in self.scan.collected:
-            return []
-        trained = [*map(spell, np.unique(np.concatenate(self.scan.collected["split_by_id"])))]
-        found = (shared_ids(trained, map(spell, ids), name, self.request.split_by_id)
-                 for name, ids in self.scan.held_out_ids.items())
-        return [*filter(None, found)]
 
     def _table(self, train: list[Reader]) -> SampleTable:
         """The table of the training data. Its inputs only mark equal samples, and its targets are any classes."""

@@ -40,7 +40,6 @@ class Scan:
     def __init__(self, source: DatasetSource, inputs: Any, target: Any, columns: dict[str, Any], ignore_index: int):
         self.source, self.ignore_index = source, ignore_index
         self.targets: list[np.ndarray] | None = []
-        self.held_out_ids: dict[str, dict[Any, None]] = {name: {} for name in HELD_OUT}   # the distinct ones
         self.collected: dict[str, list[np.ndarray]] = {name: [] for name in columns}
         self.held_out_clients: dict[str, list[Any]] = {name: [] for name in HELD_OUT}
         self.lowest, self.highest, self.binary, self.ignored = math.inf, -math.inf, True, False
@@ -144,8 +143,6 @@ class Scan:
             if column == "group" or name not in HELD_OUT:
                 self.collected[column].append(as_array(batch[key_in(fields_of(batch), column, key)]).reshape(-1))
         if name in HELD_OUT:   # these samples need not have the field
-            if (ids := fields_of(batch).get(self.columns.get("split_by_id"))) is not None:
-                self.held_out_ids[name].update(dict.fromkeys(as_array(ids).reshape(-1).tolist()))
             clients = fields_of(batch).get(self.columns.get("client"))
             self.held_out_clients[name] += [None] * count if clients is None else as_array(clients).reshape(-1).tolist()
         return x, values

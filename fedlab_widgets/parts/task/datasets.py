@@ -141,10 +141,6 @@ class Datasets(UserObject, Supervised):
             raise BadInput(raw_inputs.AUGMENTED)
         return raw_inputs.of_originals(data) if self.originals else None
 
-    def problems_with_data(self, plan: Any) -> Iterable[str]:
-        yield from super().problems_with_data(plan)
-        yield from self.value.shared_ids   # not in the reader, since a stored run may need this task to be read
-
     def misfits(self, e: Any) -> Iterable[str]:
         yield from super().misfits(e)
         if self.originals == "texts" and not (e.net.cached_backbone and e.net.cached_backbone.path):

@@ -10,14 +10,13 @@ from weakref import finalize
 
 from ...core.errors import BadInput
 from ...core.spec.spec_text import non_default_fields
-from ...readers.frames.declared import STATED, UNDECLARED
 from ...readers.tables.declared_schema import Schema
 from ...readers.tables.table import Table
 from .arrays import Arrays, has_rows, rows_of, same_data
-from .frame_task import declared_task
+from .declared_frame import STATED, UNDECLARED, declared_task
 from .origin import origin_of, with_origin
 
-REPLACED = (*STATED, *UNDECLARED, "schema", "earlier", "classes")  # the arguments whose place a new schema takes
+REPLACED = (*STATED, *UNDECLARED, "schema")  # the reader's arguments whose place a new schema takes
 
 
 class _Source(NamedTuple):

@@ -13,8 +13,6 @@ from ...core.data.class_values import has_text_labels
 from ...core.errors import BadInput
 from ...core.spec.keywords import keyword_hints
 from ...readers import splits
-from ...readers.frames.plan import plan
-from ...readers.frames.roles import SPLIT_BY, Request
 from ...readers.report import REPORTS, warn_user
 from ...readers.samples.splitting import Splitting
 from ...readers.tables import client_tables
@@ -25,10 +23,12 @@ from ...readers.user_arrays import without_tensors
 from ...stored import earlier_tables
 from ...stored.earlier_frames import GivenTable
 from . import array_store
-from .arrays import Arrays, rows_of, stored_preparation
-from .base import Task
-from .declaring import given_schema, remember_table, schema_call
-from .frame_task import declared_task, frame_task
+from .arrays import Arrays, rows_of
+from .declared_frame import declared_task
+from .declaring import remember_table, schema_call
+from .frame_plan import plan
+from .frame_roles import SPLIT_BY, Request
+from .frame_samples import frame_task
 from .objective import Options
 from .origin import read_from
 
@@ -56,15 +56,15 @@ def from_frame(
     how: str = "inner",
     split_by_time: Any = None,
     split_by_id: Any = None,
-    schema: Any = None,
+    schema: Schema | None = None,
     **options: Any,
 ) -> Arrays:
     """Create a task from a pandas DataFrame with one row per sample.
 
     Numbers and dates (as days) are standardised. Text and boolean columns are one-hot encoded, or become a single
     feature if they have two values. Rows without a client, time or ID are dropped, those without an outcome reach only
-    semi-supervised methods, and those without a group only train. Persons' names and IDs are left out, and the
-    rows of a repeated ID stay together. `task.report` summarises what was done.
+    semi-supervised methods, and those without a group only train. Persons' names and IDs are left out.
+    `task.report` summarises what was done.
 
     Means, deviations, medians and categories are fitted without the test set, and without a validation set that is
     given or marked. They include the validation samples that each client draws from its training rows in a run.
@@ -83,7 +83,7 @@ def from_frame(
             combinations, such as "f, black".
         client: The column that assigns each row to a client. It is not a feature.
         exclude: Further columns that are not features.
-        include: Columns that are features although they have a role, or seem to identify persons or to number the rows.
+        include: Columns that are features although they seem to identify persons or to number the rows.
         missing: "category" makes missing text a separate category, and fills missing numbers with the median and adds
             an indicator feature. "drop" drops rows with missing values.
         withhold: Exclude the sensitive column from the features.
@@ -99,13 +99,11 @@ def from_frame(
         scale_targets: Train on standardised regression targets; metrics and predictions stay in the outcome's units.
             On by default, unless the model's outputs are bounded.
         unlabelled: The outcome of rows that have none, such as -1, as in `from_arrays`.
-        split_by_time: As in `from_arrays`, or a column, or several as in ["year", "month"]. They are not features.
-        split_by_id: As in `from_arrays`, or one or several columns, which are not features. By default a column that
-            repeats at least ten persons' IDs, unless `test`, `split_by_time` or clients of one person decide the split.
+        split_by_time: As in `from_arrays`, or a column, or several as in ["year", "month"].
+        split_by_id: As in `from_arrays`, or one or several columns, which are not features.
         schema: An `fl.Schema` that declares the columns, scales and categories, so that none is learnt from the rows.
             Each row's or ID's own hash then decides its set and, under the default partition, its client. `client`,
-            `test`, `validation` and the options may be given with it. Or a run or task of an earlier table, whose
-            features, scales, categories and classes then apply, so that its model can be trained further.
+            `test`, `validation` and the options may be given with it.
         join: For vertical FL, the ID column on which the frames of several parties are joined, or {party: column}.
             False stacks them as clients even if they share IDs.
         how: "inner" keeps the IDs that all parties have, and "left" all of the party with the outcome.
@@ -278,24 +276,21 @@ def from_table(
         reading: The arguments with which earlier versions read a test file.
         undivided: Reads the source as version 0.5 did, which took splits for clients.
     """
-    written, choices = choices, _with_earlier_table(choices)
     if choices.get("schema") is not None:
         task = declared_task(load, choices, name, keep_rows)
         if task.undeclared_scales:
             remember_table(task, load, choices)
-        return made_by(task, "fl.from_frame(frame, ", written, name)
+        return made_by(task, "fl.from_frame(frame, ", choices, name)
     choices = {key: value for key, value in choices.items() if key != "schema"}
     request = Request(**{key: value for key, value in choices.items() if key in Request._fields})
     # Unknown arguments are refused here, before a large file is read.
     options = Options(request.kind, **{key: value for key, value in choices.items() if key not in Request._fields})
     given = GivenTable(name, request, options, load, undivided, earlier, reading or {})
     try:
-        table = client_tables.with_labelled_tests(load(), request.outcome)
-        planned = plan(table, **request._replace(kind=options.kind_of_columns)._asdict())
-        del table
+        planned = plan(load(), **request._replace(kind=options.kind_of_columns)._asdict())
         report = planned.report
         warn_user(name, filter(None, [report.aloud()]))
-        task, notes = frame_task(planned, name, keep_rows, options)
+        task, notes = frame_task(planned.layout, planned.fitted_schema(), name, keep_rows, options)
     except BadInput:
         array_store.REFUSED.append(given)
         raise
@@ -304,31 +299,7 @@ def from_table(
     REPORTS[task.sha256] = replace(report, clients=task.clients) if lost else report
     rows_of(task).table = given
     remember_table(task, load, choices)
-    return made_by(task, "fl.from_frame(frame, ", written, name)
-
-
-def _with_earlier_table(choices: dict[str, Any]) -> dict[str, Any]:
-    """The arguments, with what a run or task in `schema` stands for."""
-    given = choices.get("schema")
-    task: Any = getattr(getattr(given, "experiment", None), "task", given)
-    if not isinstance(task, Task):
-        return choices
-    fields = dict(task)
-    declared = given_schema(task) if isinstance(task, Arrays) else fields.get("table")
-    if declared and not declared.unscaled:
-        return choices | {"schema": declared}
-    if (earlier := task.preparation() or stored_preparation(task)) is None:
-        raise BadInput(f"schema = {given!r:.60} was not read from a table; leave it out, or pass an fl.Schema")
-    found = {"schema": None, "earlier": earlier}
-    if choices.get("validation") is None:
-        found["validation"] = Splitting.validation
-    outcome, kind = earlier.roles.get("outcome"), declared.kind if declared else fields.get("kind")
-    if choices.get("outcome") in (None, outcome) and kind in ("classification", "regression"):
-        classes = (declared.labels if declared else fields["labels"]) if kind == "classification" else ()
-        found |= {"outcome": outcome, "kind": kind, "classes": classes}
-    if found.get("kind") == "regression":
-        found["target_scale"] = {name: fields.get(name, ()) for name in ("target_mean", "target_std")}
-    return choices | found
+    return made_by(task, "fl.from_frame(frame, ", choices, name)
 
 
 def _is_literal(value: Any) -> bool:
@@ -345,12 +316,12 @@ def made_by(task: Arrays, start: str, choices: dict, name: str) -> Arrays:
         del usual["outcome"]  # it is written even if there is none
     else:
         usual["validation"] = None
-    objects = ["test", "loss", "metrics", "output", "schema", *SPLIT_BY]
+    objects = ["test", "loss", "metrics", "output", *SPLIT_BY]
     objects += [] if splits.is_share(choices.get("validation")) else ["validation"]
     written = {
         k: k if k in objects and not _is_literal(v) else repr(v) for k, v in {**choices, "name": name}.items()
     }  # objects appear as variables
     if (schema := choices.get("schema")) is not None:
-        written["schema"] = schema_call(schema) if isinstance(schema, Schema) else "earlier_run"
+        written["schema"] = schema_call(schema)
     given = [f"{k}={text}" for k, text in written.items() if k not in usual or text != repr(usual[k])]
     return task.model_copy(update={"made_by": f"{start}{', '.join(given)})"})

@@ -27,7 +27,7 @@ def statistics_fix(task: Task, step: str) -> str:
     """How to do without the "feature statistics" or the "target statistics" of `data_dependent_steps`."""
     if task.at_sites or task._has_schema:
         return "declare all scales in the schema"
-    if task.preparation() is not None or step == "feature statistics":
+    if task.table_schema() is not None or step == "feature statistics":
         return "declare the scales and categories with schema=fl.Schema(...) in fl.from_file or fl.from_frame"
     return "scale the targets with public values and pass scale_targets=False"
 

@@ -25,7 +25,6 @@ from ...core.spec.spec_text import Call
 from ...core.text import listed
 from ...core.world import World
 from ...readers.tables.declared_schema import Scale, Schema
-from ...readers.tables.preparation import Preparation
 from .base import Classification
 from .noisy_evaluation import noise_notes, noise_problems
 from .site_parts import unsupported
@@ -142,8 +141,8 @@ class SiteTables(Classification):
     def _class_values(self, labels: Sequence[str]) -> list[Any]:
         return written_values(labels)
 
-    def preparation(self) -> Preparation | None:
-        return self.table.preparation(self.scales) if self.table else None
+    def table_schema(self) -> dict[str, Any] | None:
+        return self.table.stored(self.scales) if self.table else None
 
     def load(self) -> Data:
         if (schema := self.table) is None or not self.clients:

@@ -13,7 +13,7 @@ from ...readers import splits
 from ...readers.held_out_clients import NO_CLIENT, TEST_CLIENT, client_codes
 from ...readers.samples.leaks import leak_notes
 from ...readers.samples.own_hashes import HASHES, row_hashes
-from ...readers.samples.sample_table import SampleTable, ungrouped_note
+from ...readers.samples.sample_table import SampleTable
 from ...readers.samples.splitting import Split, Splitting
 from ...readers.unlabelled import marker_notes
 from . import array_fields
@@ -127,6 +127,10 @@ def _sorted_codes(
         rows["client"] = np.full(len(samples), -1, dtype=np.int64)
         rows["client"][trained], names["client"] = array_fields.encoded(samples.client[trained])
     return rows, names, fields
+
+
+def ungrouped_note(count: int) -> str:
+    return f"samples without a group ({count:,}) train unless they are held out, and count in no metric or mitigation"
 
 
 def _group_codes(values: np.ndarray) -> tuple[np.ndarray, tuple[str, ...]]:

@@ -8,8 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from ...core.errors import BadInput
-from ...core.identifiers import combinations, spell
+from ...core.identifiers import combinations
 
 SPLIT_COLUMNS = ("id", "id_name", "time", "hash", "is_test", "is_validation")
 COLUMNS = ("input", "target", "client", "group", *SPLIT_COLUMNS, "index", "row")
@@ -102,14 +101,6 @@ class SampleTable:
         """The held-out samples with the name of their client: one for all, one for each, or None."""
         return replace(self, client=np.full(len(self), names, dtype=object))
 
-    def among(self, argument: str, classes: tuple[str, ...], groups: tuple[str, ...] = ()) -> SampleTable:
-        """The same samples with a schema's classes and groups, if it has any. Raises BadInput if they have others."""
-        for what, values, known in (("classes", self.target, classes), ("groups", self.group, groups)):
-            found = dict.fromkeys(map(spell, values.tolist())) if known and values is not None else ()
-            if unknown := [name for name in found if name not in known]:
-                raise BadInput(f"{argument} has {what} that the schema lacks: {unknown!r:.80}; use {[*known]!r:.200}")
-        return replace(self, classes=classes, groups=groups)
-
     def noting(self, *notes: str) -> SampleTable:
         return replace(self, notes=(*self.notes, *notes))
 
@@ -143,7 +134,3 @@ def declared_order(**columns: Any) -> dict[str, Sequence[Any]]:
     """The `order` of a table: the categories of those of its columns that are ordered categoricals."""
     dtypes: dict[str, Any] = {name: getattr(values, "dtype", None) for name, values in columns.items()}
     return {name: [*dtype.categories] for name, dtype in dtypes.items() if getattr(dtype, "ordered", False)}
-
-
-def ungrouped_note(count: int) -> str:
-    return f"samples without a group ({count:,}) train unless they are held out, and count in no metric or mitigation"

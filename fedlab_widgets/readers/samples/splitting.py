@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
@@ -215,23 +214,15 @@ def _check_ids(samples: SampleTable, validation: SampleTable | None, splitting: 
     validated = None if validation is None else validation.id_name
     for argument, held_out in (("test", tested), ("validation", validated)):
         is_separate = samples.has_separate_test_set or isinstance(getattr(splitting, argument), SampleTable)
-        found = held_out is not None and shared_ids(ids[~is_test], held_out, argument, splitting.by_id, is_separate)
-        if found:
-            raise BadInput(found)
-
-
-def shared_ids(trained: Iterable, held_out: Iterable, argument: str, by_id: Any, is_separate: bool = True) -> str:
-    """The refusal of held-out samples that have IDs of the training samples, or ""."""
-    key = own_hashes.plain_id if is_separate else str  # another file may write 7 as 007 or 7.0
-    names = [*filter(None, dict.fromkeys(held_out))]
-    known = {*map(key, {*trained})} if names else ()
-    if not (shared := [name for name in names if key(name) in known]):
-        return ""
-    return (
-        f"{len(shared):,} IDs in {_source_of_ids(by_id)} are in both the training and the {argument} data "
-        f"({splits.some(shared)}), so the {argument} metrics would be too good. Remove them from one of the sets, or "
-        "pass split_by_id=False to evaluate on known IDs."
-    )
+        key = own_hashes.plain_id if is_separate else str  # another file may write 7 as 007 or 7.0
+        names = [] if held_out is None else [*filter(None, dict.fromkeys(held_out))]
+        trained = {*map(key, {*ids[~is_test]})} if names else ()
+        if shared := [name for name in names if key(name) in trained]:
+            raise BadInput(
+                f"{len(shared):,} IDs in {_source_of_ids(splitting.by_id)} are in both the training and the {argument} "
+                f"data ({splits.some(shared)}), so the {argument} metrics would be too good. Remove them from one of "
+                "the sets, or pass split_by_id=False to evaluate on known IDs."
+            )
 
 
 def _source_of_ids(by_id: Any) -> str:

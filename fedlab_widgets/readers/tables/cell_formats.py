@@ -30,7 +30,6 @@ COMMA = re.compile(r"[-+]?(?:\d{1,3}(?:\.\d{3})+|\d+)(?:,\d*)?")                
 GROUPED = re.compile(r"[-+]?[1-9]\d{0,2},\d{3}")                                                 # either: 1,050
 ONLY_COMMA = re.compile(r"[-+]?(?:\d{1,3}(?:\.\d{3})+,\d+|\d+,(?:\d{1,2}|\d{4,}))")
 ONLY_POINT = re.compile(r"[-+]?(?:\d{1,3}(?:,\d{3})+\.\d+|\d*\.(?:\d{1,2}|\d{4,})|0\.\d+)")
-THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}(\.\d{3})+|[-+]?\d{1,3}")                              # 1.169 and 783
 WORDS = 3         # distinct words among numbers that may stand for a missing value: "unknown", "-"
 FEW = 5           # distinct numbers that a column must hold for that, or they are categories
 SURE = 0.7        # share of its rows that are numbers
@@ -198,20 +197,6 @@ def decimal_signs(cells: Iterable[str]) -> set[str]:
     """The decimal signs that some of these cells prove: 3,5 does, 1,050 does not."""
     texts = {cell.strip() for cell in cells}
     return {sign for sign, only in ((",", ONLY_COMMA), (".", ONLY_POINT)) if any(map(only.fullmatch, texts))}
-
-
-def thousands_with_points(texts: pd.DataFrame) -> dict[Any, str]:
-    """An example of each column that has numbers such as 1.169 beside 783; none if any cell proves a decimal point."""
-    found = {}
-    for name, column in texts.items():
-        cells = [_bare(text.strip()) for text in column.dropna().unique()[:SOME].tolist()]
-        if "." in decimal_signs(cells):
-            return {}
-        numbers = [*filter(is_number, cells)]
-        grouped = [text for text in numbers if "." in text]
-        if 0 < len(grouped) < len(numbers) and all(map(THOUSANDS.fullmatch, numbers)):
-            found[name] = grouped[0]
-    return found
 
 
 def _bare(text: str) -> str:

@@ -19,9 +19,9 @@ from .. import splits
 from .cell_formats import typed
 from .frame_columns import DATES, NUMBERED, NUMBERS, counts_rows, words_in
 from .party_tables import id_overlap, join_tables
-from .preparation import find_columns
 from .read_table import load_table
 from .table import Table
+from .table_schema import find_columns
 from .unpack_table import ENDINGS
 
 if TYPE_CHECKING:
@@ -52,7 +52,6 @@ class Sources(NamedTuple):
     notes: tuple[str, ...] = ()
     pooled: bool = False
     order: tuple[str, ...] = ()
-    test_note: str = ""   # the one of the notes that names the test data
 
     def combined(self, tables: Mapping[str, Table], outcome: Any = None, join: Any = None, how: str = "inner") -> Table:
         """One table of the training tables, with the test data and the notes. The rest is as in `from_frame`."""
@@ -65,7 +64,7 @@ class Sources(NamedTuple):
             table = join_tables({c: replace(tables[c], row_numbers=numbers[c]) for c in self.order}, outcome, join, how)
         if self.pooled and table.client:
             table = replace(table, frame=table.frame.drop(columns=table.client), client=None)
-        return replace(table, notes=(*self.notes, *table.notes), tests=self.test, test_note=self.test_note)
+        return replace(table, notes=(*self.notes, *table.notes), tests=self.test)
 
 
 def sources_of(path: Any, test: Any = None, as_earlier: bool = False, validation: Any = None) -> Sources:
@@ -130,7 +129,7 @@ def _shortened(found: splits.Division, given: int) -> list[str]:
 def _sources(found: splits.Division, names: Sequence[Any], train: Sequence[Any], entries: Mapping[Any, Any]) -> Sources:
     pooled = len(found.train) < len(entries) and len(set(found.train.values())) == 1
     return Sources(by_client(names, train), {key: entries[key] for key in found.test}, tuple(found.notes), pooled,
-                   tuple(map(spell, names)), found.test_note)
+                   tuple(map(spell, names)))
 
 
 def by_client(names: Sequence[Any], values: Sequence[Any]) -> dict[str, Any]:
@@ -198,32 +197,10 @@ def table_of_frames(frame: Any, test: Any = None, as_earlier: bool = False, vali
     return found.combined({name: Table.of(each) for name, each in found.train.items()}, **joining)
 
 
-def with_labelled_tests(table: Table, outcome: Any) -> Table:
-    """The table without those of its `tests` that have no outcomes, like a competition's rows to predict."""
-    if not (table.tests and isinstance(outcome, str)) or table.join:
-        return table
-    form = table.files[0]
-    how = {"names": form.get("names"), "encoding": form.get("encoding"), "sheet": form.get("sheet"), "is_alone": False}
-
-    def is_labelled(source: Any) -> bool:
-        frame = source if hasattr(source, "columns") else load_table(source, **how).frame
-        return _has_values(frame, outcome)
-
-    tests = {key: source for key, source in table.tests.items() if is_labelled(source)}
-    if not (lacking := [getattr(key, "name", key) for key in table.tests if key not in tests]):
-        return table
-    note = f"not a test set, for lack of values in {outcome!r}: {splits.some(lacking)}"
-    others = (each for each in table.notes if tests or each != table.test_note)
-    return replace(table, tests=tests, notes=(*others, note))
-
-
-def _has_values(frame: pd.DataFrame, name: Any) -> bool:
-    return bool(frame.iloc[:, [*find_columns(frame.columns, [str(name)]).values()]].count().any())
-
-
 def _refuse_parties(tables: Mapping[str, Table], outcome: Any) -> None:
     """Raise BadInput if a table without labels has the IDs of one with labels: stacking them would drop it."""
-    labelled = [client for client, table in tables.items() if outcome is not None and _has_values(table.frame, outcome)]
+    labelled = [client for client, table in tables.items() if outcome is not None
+                and table.frame.iloc[:, [*find_columns(table.frame.columns, [str(outcome)]).values()]].count().any()]
     for client in (client for client in tables if labelled and client not in labelled):
         one, other = tables[labelled[0]].frame, tables[client].frame
         found = find_columns(other.columns, list(map(str, one.columns)))

@@ -26,7 +26,6 @@ HEAD = 1 << 18     # ... or fewer, if they take more bytes than this
 TITLE = 10         # lines that may stand above the header
 CELL_BYTES = 24    # that pandas needs for each cell while it parses
 WRAPPED = re.compile(rb'(?<![^\r\n])"((?:[^"\r\n]|"")*+)"([,;]*)(?![^\r\n])')   # a line that is one quoted cell
-FEWEST_BELOW_UNITS = 5   # rows that show which columns hold numbers
 
 
 class Record(NamedTuple):
@@ -106,14 +105,6 @@ class CsvFile:
         above = self.records[:start + self.has_header]
         self.skip = self._first_line + (above[-1].end if above else 0)
         self.rows = self.records[len(above):]
-
-    def skip_units(self) -> None:
-        """Leave out a row of units, such as "years, kg", below the header."""
-        if self.has_header and len(self.rows) > FEWEST_BELOW_UNITS:
-            first, *rest = ([clean(cell) for cell in row.cells] for row in self.rows)
-            if _is_units(first, rest):
-                self.notes.append(f"the line below the header was skipped, as it holds units: {', '.join(first)!r:.60}")
-                self.skip, self.rows = self._first_line + self.rows[0].end, self.rows[1:]
 
     def read(self, text: bool = False) -> pd.DataFrame:
         """The table, as text if `text`, else with pandas' types and "?" as missing. Raises BadInput for long rows."""
@@ -355,16 +346,6 @@ def _is_data(first: list[str], rest: list[list[str]]) -> bool:
     """Whether the first row holds values: some number, and only text that occurs in its column again."""
     return bool(first[0]) and any(map(is_number, first)) and all(
         _is_value(cell) or _is_gap(cell) or any(row[i:i + 1] == [cell] for row in rest) for i, cell in enumerate(first))
-
-
-def _is_units(first: list[str], rest: list[list[str]]) -> bool:
-    """Whether a row has no value, and words above numbers: several, or one beside nothing but empty cells."""
-    words = {i: cell for i, cell in enumerate(first) if not _is_gap(cell)}
-    columns = {i: [row[i] for row in rest if i < len(row) and not _is_gap(row[i])] for i in words}
-    if any(_is_value(word) or word in columns[i] for i, word in words.items()):
-        return False
-    above_numbers = sum(bool(column) and all(map(_is_value, column)) for column in columns.values())
-    return above_numbers >= min(2, len(words)) > 0 and len(first) > 1
 
 
 def _is_header(first: list[str], rest: list[list[str]]) -> bool:

@@ -10,9 +10,8 @@ import numpy as np
 
 from ...core.errors import BadInput
 from ...core.text import listed
+from . import table_schema
 from .cell_formats import is_number
-from .columns import OTHER, NumberColumn, numbers
-from .preparation import Preparation, find_columns
 from .scale_check import FIX, MIN_SAMPLES, Moments, described, is_far
 
 if TYPE_CHECKING:
@@ -33,11 +32,11 @@ class DeclaredColumns:
         problems: Why the frame does not fit the schema. A column with a problem holds zeros.
     """
 
-    def __init__(self, frame: pd.DataFrame, schema: Schema, preparation: Preparation) -> None:
-        """`preparation` is the schema's, with any scales."""
-        self.frame, self._schema, self._preparation = frame, schema, preparation
-        self._scaled = {column.name: column for column in preparation.columns if isinstance(column, NumberColumn)}
-        self.places = find_columns(frame.columns, schema.columns)
+    def __init__(self, frame: pd.DataFrame, schema: Schema, stored: table_schema.Schema) -> None:
+        """`stored` is the form of the schema that `table_schema` applies."""
+        self._frame, self._schema, self._stored = frame, schema, stored
+        self._learnt = {column["name"]: column for column in stored["columns"]}
+        self.places = table_schema.find_columns(frame.columns, schema.columns)
         spare = [name for i, name in enumerate(frame.columns) if i not in self.places.values()]
         fix = f"add it, or rename one of {spare!r:.200}" if spare else "add it"
         self.problems = [
@@ -62,14 +61,18 @@ class DeclaredColumns:
     @property
     def numbers(self) -> dict[str, np.ndarray]:
         """The numeric features, and the outcome of a regression."""
-        found = {name: self.features[name] for name, _ in self._schema.numbers}
-        return found if self._schema.labels else found | {self._schema.outcome: self.y}
+        numbers = {name: self.features[name] for name, _ in self._schema.numbers}
+        return numbers if self._schema.labels else numbers | {self._schema.outcome: self.y}
+
+    def encoded(self, stored: table_schema.Schema) -> np.ndarray:
+        """The model's inputs [rows, features], under a stored schema that has all scales."""
+        return table_schema.features(self._frame, stored)
 
     def far_from_scale(self) -> dict[str, str]:
         """A sentence for each column that is far from its declared scale."""
         scales: dict[str, tuple[float, float] | None] = {self._schema.outcome: self._schema.outcome_scale}
-        for name, is_declared in self._schema.numbers:  # the preparation has dates as days
-            scales[name] = is_declared and (self._scaled[name].mean, self._scaled[name].deviation)
+        for name, is_declared in self._schema.numbers:  # the stored form has dates as days
+            scales[name] = is_declared and (self._learnt[name]["mean"], self._learnt[name]["deviation"])
         sentences = {}
         for name, values in self.numbers.items():
             if (scale := scales[name]) and (own := moments_of(values)):
@@ -90,7 +93,7 @@ class DeclaredColumns:
 
     def cells(self, name: str, allowed: Sequence[str] = ()) -> list[str | None]:
         """A column as text, spelled as in `allowed` where it matches."""
-        return self._preparation.spelled(self.frame, name, allowed) or []
+        return table_schema.role(self._frame, {**self._stored, "roles": {"any": name}}, "any", allowed) or []
 
     def _column(self, name: Any, allowed: Sequence[str], is_feature: bool = False) -> np.ndarray:
         try:
@@ -98,14 +101,14 @@ class DeclaredColumns:
                 return self._codes(name, allowed, is_feature) if allowed else self._numbers(name)
         except BadInput as error:
             self.problems.append(str(error))
-        return np.zeros(len(self.frame))
+        return np.zeros(len(self._frame))
 
     def _numbers(self, name: str) -> np.ndarray:
-        column = self.frame.iloc[:, self.places[name]]
-        if name in self._scaled and self._scaled[name].sort == "date":
-            return numbers(self._preparation.typed(column, name, "date"), "date")
+        column = self._frame.iloc[:, self.places[name]]
+        if name in self._learnt and self._learnt[name]["sort"] == "date":
+            return table_schema.numbers(table_schema.converted(column, name, "date", self._stored), "date")
         try:
-            return numbers(self._preparation.typed(column, name), "number")
+            return table_schema.numbers(table_schema.converted(column, name, "number", self._stored), "number")
         except BadInput:  # which names only the first
             cells = self.cells(name)
             if not (words := [cell for cell in dict.fromkeys(cells) if cell and not is_number(cell)]):
@@ -118,8 +121,8 @@ class DeclaredColumns:
         cells = self.cells(name, allowed)
         codes = {None: math.nan} | {value: i for i, value in enumerate(allowed)}
         unknown = [cell for cell in dict.fromkeys(cells) if cell not in codes]
-        if is_feature and OTHER in allowed:
-            codes |= dict.fromkeys(unknown, codes[OTHER])
+        if is_feature and table_schema.OTHER in allowed:
+            codes |= dict.fromkeys(unknown, codes[table_schema.OTHER])
         elif unknown:
             self.problems.append(f"column {name!r} contains {_located(unknown, cells)}; use only {[*allowed]!r:.200}")
         return np.array([codes.get(cell, 0) for cell in cells], dtype=float)

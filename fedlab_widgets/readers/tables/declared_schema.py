@@ -6,7 +6,6 @@ import hashlib
 import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from datetime import date
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -29,9 +28,8 @@ from ...core.errors import BadInput
 from ...core.identifiers import spell
 from ...core.spec.part import Spec
 from ..samples import own_hashes
-from .columns import Column, NumberColumn, TextColumn
+from . import table_schema
 from .declared_columns import DeclaredColumns, moments_of, rows_in_words
-from .preparation import Preparation
 from .scale_check import MIN_SAMPLES, Moments
 
 AUC = "roc_auc"
@@ -232,22 +230,21 @@ class Schema(Spec):
             scales.append((mean, deviation if deviation > 1e-12 * abs(mean) else 1.0))
         return tuple(scales)
 
-    def preparation(self, scales: Sequence[Scale] = ()) -> Preparation:
-        """How it turns rows into features, with the `scales` of the unscaled columns."""
-        pooled, columns = dict(zip(self.unscaled, scales, strict=False)), list[Column]()
+    def stored(self, scales: Sequence[Scale] = ()) -> dict[str, Any]:
+        """The schema in the form that `table_schema` applies, with the `scales` of the unscaled columns."""
+        pooled, columns = dict(zip(self.unscaled, scales, strict=False)), list[dict[str, Any]]()
         for name, scale in self.numbers:
             mean, deviation = scale or pooled.get(name, (0.0, 1.0))
-            centre = float(np.datetime64(mean, "D").astype(int)) if isinstance(mean, str) else mean
-            columns.append(NumberColumn(name=name, sort="date" if isinstance(mean, str) else "number", features=(name,),
-                                        median=centre, mean=centre, deviation=deviation))
-        for name, values in self.categories:
-            features = tuple(f"{name}={value}" for value in values)
-            columns.append(TextColumn(name=name, features=features, held=values, values=values))
-        sensitive = [*self.sensitive] if isinstance(self.sensitive, tuple) else self.sensitive
-        count = len(self.group_columns)   # the user writes each group as "f, black"
-        groups = {name: parts for name in self.groups if len(parts := name.split(", ")) == count > 1}
-        return Preparation(tuple(columns), {"outcome": self.outcome, "sensitive": sensitive}, groups=groups,
-                           declared=True, lenient=True)
+            sort = "date" if isinstance(mean, str) else "number"
+            mean = float(np.datetime64(mean, "D").astype(int)) if isinstance(mean, str) else mean
+            columns.append({"name": name, "sort": sort, "features": [name], "held": [], "median": mean,
+                            "mean": mean, "deviation": deviation})
+        columns += [{"name": name, "sort": "text", "features": [f"{name}={value}" for value in values],
+                     "held": [*values], "values": [*values]} for name, values in self.categories]
+        stored = {"columns": columns, "roles": {"outcome": self.outcome, "sensitive": self.sensitive}, "files": []}
+        if (count := len(self.group_columns)) > 1:   # the user writes each group as "f, black"
+            stored["groups"] = {name: values for name in self.groups if len(values := name.split(", ")) == count}
+        return stored | {"declared": True}
 
 
 class SiteTable:
@@ -270,8 +267,8 @@ class SiteTable:
     def __init__(self, path: str | Path, schema: Schema, as_earlier: bool = False,
                  split_key: str | None = own_hashes.PUBLIC_KEY, encoding: str | None = None) -> None:
         self.schema, self._as_earlier = schema, as_earlier
-        frame = self.preparation().read(Path(path), encoding=encoding)
-        self._columns = columns = DeclaredColumns(frame, schema, self.preparation())
+        frame = table_schema.read(Path(path), self.stored(), encoding)
+        self._columns = columns = DeclaredColumns(frame, schema, self.stored())
         self._require_values()
         ids = self._ids(schema.id) if schema.id in columns.places else None
         columns.refuse_problems()
@@ -297,9 +294,9 @@ class SiteTable:
                            for name, values in schema.categories}
         self.far = columns.far_from_scale()
 
-    def preparation(self, scales: Sequence[Scale] = ()) -> Preparation:
-        """The schema's, with these scales for the columns that declare none."""
-        return replace(self.schema.preparation(scales), declared=not self._as_earlier, lenient=not self._as_earlier)
+    def stored(self, scales: Sequence[Scale] = ()) -> dict[str, Any]:
+        """`Schema.stored`, as this table applies it."""
+        return self.schema.stored(scales) | {"declared": not self._as_earlier}
 
     def _require_values(self) -> None:
         columns = self._columns
@@ -318,7 +315,7 @@ class SiteTable:
         return ids
 
     def features(self, scales: Sequence[Scale]) -> np.ndarray:
-        return self.preparation(scales).transform(self._columns.frame)[self._order]
+        return self._columns.encoded(self.stored(scales))[self._order]
 
     def counts(self, weights: np.ndarray | None = None) -> dict[str, np.ndarray]:
         """The samples by group, and within each by any label: those for training and validation, and the others."""

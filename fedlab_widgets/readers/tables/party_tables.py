@@ -7,7 +7,6 @@ import re
 import warnings
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -15,7 +14,7 @@ import numpy as np
 
 from ...core.errors import BadInput
 from ...core.identifiers import PLACEHOLDERS, spell
-from .preparation import Joined, Preparation, find_columns
+from . import table_schema
 from .table import Table
 
 if TYPE_CHECKING:
@@ -42,14 +41,13 @@ class Join(NamedTuple):
 
     id: Any
     keys: pd.Series   # each row's ID, in one spelling
-    stored: Joined
+    stored: dict[str, Any]   # see `stored_schema.Joined`
     matches: dict[str, Matches]
     left_out: dict[str, np.ndarray]
 
-    def added_to(self, preparation: Preparation) -> Preparation:
+    def added_to(self, schema: dict[str, Any]) -> dict[str, Any]:
         owner = {name: party for party, names in self.stored["columns"].items() for name in names.values()}
-        columns = tuple(replace(column, party=owner[column.name]) for column in preparation.columns)
-        return replace(preparation, columns=columns, join=self.stored)
+        return schema | {"columns": [c | {"party": owner[c["name"]]} for c in schema["columns"]], "join": self.stored}
 
     def check_split(self, rows: pd.DataFrame, tested: np.ndarray, tables: list[Any]) -> None:
         """Raise BadInput if the test rows, or test tables, that the user chose have IDs of training rows."""
@@ -100,35 +98,34 @@ def join_tables(tables: Mapping[str, Table], outcome: Any, on: Any, how: str) ->
     frame = pd.DataFrame({name: _taken(tables[party].frame[c], rows[party]) for name, (party, c) in origin.items()})
     files = [table.files[0] | {"formats": renamed(party, table.files[0]["formats"])} for party, table in tables.items()]
     said = {name: note for party, table in tables.items() for name, note in renamed(party, table.column_notes).items()}
-    stored: Any = {"how": how, "labelled": first, "ids": {party: str(name) for party, name in ids.items()},
-                   "columns": {party: {str(c): str(name) for name, (owner, c) in origin.items() if owner == party}
-                               for party in tables}}
+    stored = {"how": how, "labelled": first, "ids": {party: str(name) for party, name in ids.items()},
+              "columns": {party: {str(c): str(name) for name, (owner, c) in origin.items() if owner == party}
+                          for party in tables}}
     numbering = frozenset(name for name, (party, c) in origin.items() if c in tables[party].row_numbers)
     return Table(frame, as_written, tuple(files), tuple(notes), said, row_numbers=numbering,
                  join=Join(ids[first], keys[first], stored, matches, left_out))
 
 
-def read(sources: Any, preparation: Preparation, keep_all: bool = True) -> pd.DataFrame:
+def read(sources: Any, schema: table_schema.Schema, keep_all: bool = True) -> pd.DataFrame:
     """Join new files or frames as in training: one row for each of the labelled party's, in its order.
 
     Args:
         sources: {party: table}, or a list in the order of training. Files that are named after parties may have any.
-        preparation: That of a joined table.
+        schema: That of a joined table.
         keep_all: Whether rows that an inner join would drop are kept, with missing values.
     """
     import pandas as pd
 
-    assert preparation.join is not None
-    join, frames, ids = preparation.join, dict[str, dict[str, Any]](), {}
+    join, frames, ids = schema["join"], dict[str, dict[str, Any]](), {}
     for party, source in _by_party(sources, list(join["ids"])).items():
         names = join["columns"][party]
-        sorts = {own: column.sort for column in preparation.columns for own in names if names[own] == column.name}
-        frame = preparation.read(source, needed=[*sorts, join["ids"][party]])
+        needed = {own: c | {"name": own} for c in schema["columns"] for own in names if names[own] == c["name"]}
+        frame = table_schema.read(source, {**schema, "columns": [*needed.values(), {"name": join["ids"][party]}]})
         ids[party], frames[party] = frame[_id_column(frame, party, join["ids"][party])], {}
-        for own, at in find_columns(frame.columns, list(names)).items():
-            column, sort = frame.iloc[:, at], sorts.get(own, "text")
+        for own, at in table_schema.find_columns(frame.columns, list(names)).items():
+            column, sort = frame.iloc[:, at], needed.get(own, {"sort": "text"})["sort"]
             if sort != "text":   # now, while the column knows the layout of its file
-                column = preparation.typed(column, names[own], sort)
+                column = table_schema.converted(column, names[own], sort, schema)
             frames[party][names[own]] = column.array
     tables = {party: pd.DataFrame(columns, index=range(len(ids[party]))) for party, columns in frames.items()}
     keys, notes = _keys(ids, first := join["labelled"])
@@ -163,7 +160,7 @@ def _by_party(sources: Any, parties: list[str]) -> dict[str, Any]:
 
 
 def _id_column(frame: pd.DataFrame, party: str, name: Any) -> Any:
-    if not (found := find_columns(frame.columns, [str(name)])):
+    if not (found := table_schema.find_columns(frame.columns, [str(name)])):
         raise BadInput(f"join = {name!r} is not a column of {party}, which has {list(frame.columns)!r:.120}; name one "
                        "ID column, or each party's as {party: column}")
     return frame.columns[found[str(name)]]

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...core.decoding import HEAD, Decoded, Encoding, as_utf8
 from ...core.errors import BadInput
-from .cell_formats import SOME, decimal_signs, has_decimal_comma, is_text, thousands_with_points, typed
+from .cell_formats import SOME, decimal_signs, has_decimal_comma, is_text, typed
 from .csv_layout import CsvFile, empty
 from .sheet_as_csv import WORKBOOKS, sheet_as_csv
 from .table import Table
@@ -39,8 +39,7 @@ class Content(NamedTuple):
 
 def load_table(source: str | Path | bytes, name: str = "", names: Sequence[str] | None = None,
                encoding: Encoding = None, sheet: str | None = None, *, numbered: bool = False,
-               decimal: str = "", semicolons: bool = False, is_alone: bool = True,
-               as_in_0_10: bool = False) -> Table:
+               decimal: str = "", semicolons: bool = False, is_alone: bool = True) -> Table:
     """Read a file. Its first bytes tell its kind; its layout and the formats of its columns are inferred.
 
     Empty cells and "?" are missing. "NA" and "None" are text, and missing only among numbers or dates.
@@ -55,7 +54,6 @@ def load_table(source: str | Path | bytes, name: str = "", names: Sequence[str] 
         decimal: The decimal sign to assume if the file shows none.
         semicolons: Whether a semicolon at the end of each row is part of the last cell.
         is_alone: Whether no other file is read with the same arguments.
-        as_in_0_10: Whether a row of units is a sample, and 1.169 beside 783 a decimal, as in stored runs.
 
     Raises:
         BadInput: If the file is missing, is not a table, or does not fit into memory.
@@ -66,7 +64,7 @@ def load_table(source: str | Path | bytes, name: str = "", names: Sequence[str] 
             table = _parquet(content, names)
         else:
             text = as_utf8(content.raw, content.name, None if content.is_workbook else encoding, is_alone)
-            table = _csv(content, text, names, sheet, numbered, decimal, semicolons, as_in_0_10)
+            table = _csv(content, text, names, sheet, numbered, decimal, semicolons)
     if table.frame.empty:
         raise BadInput(f"{content.name} has {len(table.frame)} rows and {table.frame.shape[1]} columns; give a table "
                        "with a header line followed by rows of data")
@@ -135,23 +133,17 @@ def _parquet(content: Content, names: Sequence[str] | None) -> Table:
 
 
 def _csv(content: Content, text: Decoded, names: Sequence[str] | None, sheet: str | None, numbered: bool,
-         decimal: str, semicolons: bool, as_in_0_10: bool) -> Table:
+         decimal: str, semicolons: bool) -> Table:
     raw, encoding = text
     if names is None and LIBSVM.match(raw, endpos=HEAD):
         raise BadInput(f"{content.name} is in LIBSVM format (label index:value …); save it as a CSV file with one "
                        "column per feature, or read it as arrays with scikit-learn's load_svmlight_file")
     file = CsvFile(raw, content.name, width=len(names or ()), semicolons=semicolons)
     file.name_columns(names, numbered)
-    if not as_in_0_10:
-        file.skip_units()
     cells = file.read()
-    decimal = _decimal_sign(file, cells) or decimal
+    shown = _decimal_sign(file, cells)
+    decimal = shown or decimal
     floats = [name for name, column in cells.items() if column.dtype.kind == "f" and column.notna().any()]
-    grouped = {}
-    if file.delimiter == ";" and not (decimal or as_in_0_10):
-        unsure = [name for name, column in cells.items() if name in floats or is_text(column)]
-        grouped = thousands_with_points(file.read_again(unsure)) if unsure else {}
-        decimal = "," if grouped else ""
     if decimal == "," and floats:   # "1.005" beside "3,5" is a thousand and five
         cells[floats] = file.read_again(floats)[floats]
     rows = cells.index
@@ -161,8 +153,6 @@ def _csv(content: Content, text: Decoded, names: Sequence[str] | None, sheet: st
         cells = cells.loc[rows].reset_index(drop=True).apply(_narrowed)
     texts = {name for name, column in cells.items() if is_text(column)}
     frame, column_notes, formats = typed(cells, "," if decimal == "," else "", gaps={"?"})
-    for name, example in grouped.items():
-        column_notes[name] = f"column {name!r}: {example} was read as the number {example.replace('.', '')}"
 
     def as_written(wanted: list[Any]) -> pd.DataFrame:
         found = frame[wanted].copy(deep=False)

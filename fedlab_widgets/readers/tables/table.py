@@ -23,14 +23,13 @@ class Table:
     Attributes:
         frame: The columns as numbers, dates or cleaned text, as features need them.
         as_written: Returns the named columns before conversion, as clients, groups and classes need them.
-        files: For each source, its layout and the formats of its columns; see `file_forms`.
+        files: For each source, its layout and the formats of its columns; see `table_schema`.
         notes: What the user should know about the file.
         column_notes: How a column was converted, where that is open to doubt.
         client: The column that names the source of each row, if there were several.
         row_numbers: Columns that number the rows within each source.
         other_sheets: The sheets of a workbook that were not read.
         tests: The sources that are named as test data, by key or path. They are not in `frame`.
-        test_note: The one of the notes that names them.
         join: How the table was joined from those of several parties, if it was.
     """
 
@@ -45,7 +44,6 @@ class Table:
     row_numbers: frozenset[Any] = frozenset()
     other_sheets: tuple[str, ...] = ()
     tests: Mapping[Any, Any] = field(default_factory=dict)
-    test_note: str = ""
     join: Join | None = None
     _written: dict[Any, pd.Series] = field(default_factory=dict, init=False)
     _identifiers: dict[tuple[Any, bool], pd.Series] = field(default_factory=dict, init=False)

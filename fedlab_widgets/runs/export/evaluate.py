@@ -22,7 +22,7 @@ from ...core.user_code.module_copy import copy_module, set_training
 from ...engine.build_world import cpu_world
 from ...experiments.experiment import Experiment
 from ...parts.task.supervised import Supervised
-from ...readers.tables.preparation import Preparation
+from ...readers.tables import table_schema
 from ...readers.user_arrays import without_tensors
 from .final_model import FinalModel
 from .predict import input_batches, new_samples, sample_offsets
@@ -39,8 +39,8 @@ def evaluate(model: FinalModel, e: Experiment, x: Any, y: Any, group: Any) -> di
     y = without_tensors(y)
     task = model.task
     data = _without_samples(task, model, np.shape(y)) if isinstance(task, Supervised) else cpu_world(e).data
-    if data.kind == "regression" and model.preparation and np.ndim(y) == 1:
-        y = _as_numbers(y, model.preparation)
+    if data.kind == "regression" and "schema" in model.input and np.ndim(y) == 1:
+        y = _as_numbers(y, model.input["schema"])
     targets = _targets(y, data, model.classes)
     given = new_samples(model, x)
     offsets = sample_offsets(model, given, group, len(targets))
@@ -92,11 +92,11 @@ def _with_activation(data: Data, model: FinalModel, x: Any) -> Data:
     return replace(data, activation=activation, probabilities=data.probabilities or in_training)
 
 
-def _as_numbers(y: Any, preparation: Preparation) -> Any:
+def _as_numbers(y: Any, schema: table_schema.Schema) -> Any:
     """A table's outcome, which may be written as in training: with a unit or a decimal comma."""
     import pandas as pd
 
-    return preparation.typed(pd.Series(y), preparation.roles.get("outcome") or "y")
+    return table_schema.converted(pd.Series(y), schema["roles"].get("outcome") or "y", "number", schema)
 
 
 def _targets(y: Any, data: Data, classes: list[Any]) -> Tensor:

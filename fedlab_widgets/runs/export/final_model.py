@@ -28,7 +28,6 @@ from .backbone import WholeModel, transformed_shape
 
 if TYPE_CHECKING:
     from ...parts.net.pretrained import Pretrained
-    from ...readers.tables.preparation import Preparation
 
 EMULATOR = "clients' emulator"
 
@@ -44,7 +43,7 @@ class FinalModel:
     groups: list[str]
     row_shape: list[int]               # of one sample; empty if it varies
     select: Callable[[Any], Tensor]    # finds the prediction among the outputs of `net`
-    preparation: Preparation | None    # of the training table, or None
+    schema: dict[str, Any] | None      # of the training table, or None
     offsets: Tensor | None             # for `with_thresholds`: those of each group, then zeros for samples in none
     description: str
     round: int
@@ -56,8 +55,8 @@ class FinalModel:
     @property
     def input(self) -> dict[str, Any]:
         """The description that `model_inputs` follows."""
-        if self.preparation:
-            return {"input": "table", "schema": self.preparation.to_json()}
+        if self.schema:
+            return {"input": "table", "schema": self.schema}
         about = self.task._input_description([] if isinstance(self.net, TextReader) else self.row_shape)
         if (self.backbone or self.transform) and (images := self.task._original_images):
             about = {"input": "images", "images": images}
@@ -112,7 +111,7 @@ def final_model(run: StoredRun, client: int | str | None, best: bool, thresholds
         net, backbone = WholeModel(backbone, net, start.kind), None
     else:
         shape = [start.settings["features"]] if backbone else row_shape(e)
-    return FinalModel(net, task, start.kind, start.labels, start.groups, shape, _selector(e), folder.preparation(),
+    return FinalModel(net, task, start.kind, start.labels, start.groups, shape, _selector(e), folder.schema(),
                       offsets, description, round, runs_user_code(e.net), client is not None, backbone, transform)
 
 

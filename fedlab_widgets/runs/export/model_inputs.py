@@ -4,7 +4,7 @@ A run and its export both call `model_inputs`. It follows a description in plain
 begins and `model.json` holds. Its entry `input` says what the samples are:
 
 - "table": rows with the columns of the `schema`.
-- "arrays": numbers of a `shape`, which is empty if it varies. If they were a frame, its `columns` are matched by name.
+- "arrays": numbers of a `shape`, which is empty if it varies.
 - "dataset": the same, but made by the transform of a Dataset, which is unknown.
 - "images": pixels, of the size and range in `images`. With a `shape`, also floats as the task itself has them.
 - "tokenised texts": texts in the `columns`, which may be `pairs`, of at most `context` tokens.
@@ -18,7 +18,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import replace
 from itertools import chain, islice
 from typing import Any, NamedTuple
 
@@ -28,17 +27,11 @@ from torch import Tensor
 from torch.nn.utils.rnn import pad_sequence
 from torch.utils._pytree import tree_leaves, tree_map
 
-from ...core.decoding import as_utf8
 from ...core.errors import BadInput
 from ...core.identifiers import matcher
 from ...readers.features.saved_backbone import BATCH, with_norm
 from ...readers.images import image_files
-from ...readers.tables import party_tables
-from ...readers.tables.cell_formats import decimal_signs, is_number
-from ...readers.tables.columns import NumberColumn
-from ...readers.tables.csv_layout import CsvFile
-from ...readers.tables.preparation import Preparation
-from ...readers.tables.read_table import content_of
+from ...readers.tables import party_tables, table_schema
 from ...readers.text.byte_texts import as_rows
 from ...readers.text.text_corpus import Columns, corpus_of
 from ...readers.text.text_formats import KNOWN, Format, folded
@@ -91,7 +84,7 @@ def model_inputs(x: Any, about: Description, tools: Tools) -> NewSamples:
 def group_indices(group: Any, rows: Any, about: Description, names: list[str]) -> np.ndarray:
     """The index into `names` of each sample's group; len(names) for none. By default it is in the table's rows."""
     if group is None and about["input"] == "table":
-        group = _groups_in(rows, Preparation.from_json(about["schema"]), names)
+        group = table_schema.role(rows, about["schema"], "sensitive", names)
     if group is None:
         raise BadInput(
             f"this model has a decision threshold for each group ({', '.join(names)}), and x does not say which group "
@@ -105,10 +98,6 @@ def group_indices(group: Any, rows: Any, about: Description, names: list[str]) -
                 f"group = {value!r:.60} is not one of the task's groups; use {' or '.join(names)} in row {row + 1}"
             )
     return np.array([[*names, None].index(found[value]) for value in given], dtype=np.int64)
-
-
-def _groups_in(rows: Any, preparation: Preparation, names: list[str]) -> Any:
-    return preparation.spelled(rows, preparation.roles.get("sensitive"), names)
 
 
 def check_groups(groups: int, samples: int) -> None:
@@ -125,32 +114,31 @@ def in_batches(x: Any, most: int = 1024) -> Iterator[Any]:
 
 
 def _table(x: Any, about: Description, _: Tools) -> NewSamples:
-    preparation = Preparation.from_json(about["schema"])
+    schema = about["schema"]
     tables = [*x.values()] if isinstance(x, Mapping) else x if isinstance(x, (list, tuple)) else []
-    if preparation.join and tables and all(map(_is_table, tables)):
-        frame = party_tables.read(x, preparation)
+    if "join" in schema and tables and all(map(_is_table, tables)):
+        frame = party_tables.read(x, schema)
     else:
-        frame = preparation.read(x) if _is_table(x) else _frame_of_rows(x, preparation)
-    if not preparation.files and frame.attrs.get("layout", {}).get("delimiter") == ";":
+        frame = table_schema.read(x, schema) if _is_table(x) else _frame_of_rows(x, schema)
+    if not schema["files"] and frame.attrs.get("layout", {}).get("delimiter") == ";":
         # Real sites do not say how they write numbers, so 1.167 is ambiguous unless another cell settles it.
-        forms: Any = tuple({"delimiter": ";", "decimal": sign, "formats": {}} for sign in ".,")
-        preparation = replace(preparation, files=forms)
-    return NewSamples(in_batches(torch.from_numpy(preparation.transform(frame))), frame)
+        schema = schema | {"files": [{"delimiter": ";", "decimal": sign, "formats": {}} for sign in ".,"]}
+    return NewSamples(in_batches(torch.from_numpy(table_schema.features(frame, schema))), frame)
 
 
 def _is_table(x: Any) -> bool:
     return isinstance(x, PATHS) or hasattr(x, "columns")
 
 
-def _frame_of_rows(x: Any, preparation: Preparation) -> Any:
+def _frame_of_rows(x: Any, schema: table_schema.Schema) -> Any:
     """Raw rows, as a frame's `values` has them, or dicts by column."""
     import pandas as pd
 
     if isinstance(x, list) and x and all(isinstance(row, Mapping) for row in x):
         return pd.DataFrame(x)
-    if preparation.declared:
+    if "declared" in schema:
         raise BadInput("x has no column names, and a schema does not fix their order; pass a data frame or a file")
-    names = preparation.names
+    names = [column["name"] for column in schema["columns"]]
     rows = np.array(x, dtype=object) if isinstance(x, (list, tuple)) else as_array(x)  # mixed types stay as they are
     if rows.ndim != 2 or rows.shape[1] != len(names):
         raise BadInput(
@@ -167,8 +155,6 @@ def _arrays(x: Any, about: Description, _: Tools) -> NewSamples:
         needed += ", with the transform of your Dataset applied, since the model does not hold it"
     if isinstance(x, PATHS):
         raise BadInput(f"x = {str(x)!r:.60} is a string or path, but this model was not trained on a table; {needed}")
-    if about.get("columns") and any(isinstance(name, str) for name in getattr(x, "columns", ())):
-        x = _numbers_by_name(x, about["columns"])
     try:
         if isinstance(x, Mapping) and len(x) != 1 or isinstance(x, tuple) and not shape:  # a model with several inputs
             x = _as_tensors(x)
@@ -179,36 +165,6 @@ def _arrays(x: Any, about: Description, _: Tools) -> NewSamples:
     if isinstance(x, Tensor) and (not x.dim() or shape and [*x.shape[1:]] != shape):
         raise BadInput(f"x has shape {[*x.shape]}; {needed}")
     return NewSamples(in_batches(x, 64) if is_dataset else in_batches(x))
-
-
-def table_of_numbers(file: Any, about: Description, group: str | None) -> tuple[Any, np.ndarray]:
-    """The rows of a file for a model of flat arrays, and their numbers outside the column `group`.
-
-    A first row of numbers is a sample, unless it is 0, 1, 2 and so on, as pandas names columns.
-    """
-    names = about.get("columns") or [*map(str, range(*about["shape"]))]
-    csv = CsvFile(as_utf8(content_of(file).raw, file.name).utf8, file.name)
-    first = csv.first_row()
-    if all(map(is_number, first)) and first != names:
-        csv.name_columns(names)
-    else:
-        csv.name_columns(header=True)
-    table = csv.read(text=True)
-    table.attrs["layout"] = {
-        "delimiter": csv.delimiter,
-        "signs": sorted(decimal_signs(table.iloc[:9].stack().dropna())),
-    }
-    return table, _numbers_by_name(table, about.get("columns") or [name for name in table if name != group])
-
-
-def _numbers_by_name(frame: Any, names: list[str]) -> np.ndarray:
-    columns = (
-        NumberColumn(name=name, features=(name,), sort="number", median=0, mean=0, deviation=1) for name in names
-    )
-    preparation = Preparation(tuple(columns), lenient=True)
-    if preparation.incomplete(frame).any():
-        raise BadInput("x has missing values, which this model was not trained on; fill them in")
-    return preparation.transform(frame)
 
 
 def _as_tensors(x: Any) -> Any:

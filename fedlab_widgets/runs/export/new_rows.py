@@ -16,6 +16,7 @@ import importlib
 import json
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -164,10 +165,12 @@ def _predicted_table(files: list[Path], group: str | None, probabilities: bool) 
 
     about, table = _about(HERE, probabilities), None
     x: Any = files if len(files) > 1 else files[0]
-    if len(files) > 1 and about["input"] == "table" and not about["schema"]["join"]:
+    if len(files) > 1 and about["input"] == "table" and "join" not in about["schema"]:
         raise ValueError("this model was not trained on joined tables; give one file")
     if about["input"] in ("arrays", "dataset") and len(about["shape"]) == len(files) == 1:
-        table, x = _module("runs.export.model_inputs").table_of_numbers(x, about, group)
+        with suppress(UnicodeError):  # it is no table of numbers, and reading it says what the model needs
+            table = pd.read_csv(x, dtype={group: str})
+            x = table.drop(columns=group or [], errors="ignore")
     samples = _read(x, HERE, about)
     table = pd.DataFrame(samples.rows) if table is None else table
     if group is not None and group not in table:

@@ -14,8 +14,8 @@ MODULES = {
     "readers": "download_sources splits user_arrays",
     "readers/features": "saved_backbone",
     "readers/images": "image_files",
-    "readers/tables": "cell_formats columns csv_layout date_formats file_forms party_tables preparation read_table "
-    "sheet_as_csv table table_limits units unpack_table",
+    "readers/tables": "cell_formats csv_layout date_formats party_tables read_table sheet_as_csv table "
+    "table_limits table_schema units unpack_table",
     "readers/text": "byte_texts chat model_folder text_corpus text_formats text_records text_samples text_tokens "
     "tokenizer",
     "runs/export": "model_inputs",

@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Mapping
 from typing import Any, cast
 
 from ...core.errors import BadInput
 from ...core.spec.part import parts_in
-from ...core.spec.problem import Problem
 from ...engine.build_world import trains_privately
-from ...engine.privacy.file_protection import has_file, joined, problems_once_declared
-from ...engine.privacy.published import SEEDED
 from ...experiments.experiment import Experiment
 from ...parts.net.base import Net
-from ...parts.task.arrays import Arrays, has_rows, rows_of
+from ...parts.task.arrays import Arrays
 from ...parts.task.declaring import given_schema, reader_call
-from ...parts.task.schema_proposal import Proposal, coarse_scales, numbers_code, propose, schema_code, target_scales
+from ...parts.task.schema_proposal import Proposal, numbers_code, propose, rounded, scale_of, schema_code
 from ...readers.tables.declared_schema import Schema
-from ...readers.tables.preparation import Preparation
 from .final_model import FinalModel
 
 REFUSED = "This private model is not exported, because the export would hold {}, which no noise protects."
@@ -42,74 +37,42 @@ def refuse_undeclared(model: FinalModel, e: Experiment) -> None:
         if isinstance(net, Net) and net._fitted_to_clients:
             fix = "Give the model public samples to start from, or choose another model, and train again."
             raise BadInput(f"{REFUSED.format(net._fitted_to_clients)} {fix}")
-    if model.preparation and (task._has_schema or task.at_sites):
-        _refuse_pooled_scales(e, model.preparation)
-    elif model.preparation:
-        raise _table_refusal(cast(Arrays, model.task), model.preparation, e)
+    if model.schema and (task._has_schema or task.at_sites):
+        _refuse_pooled_scales(task, model.schema)
+    elif model.schema:
+        raise _table_refusal(cast(Arrays, model.task), model.schema, protects_clients=e.privatise is not None)
     elif dict(model.task).get("target_std"):
-        raise BadInput(_target_refusal(model.task) + _further_obstacles(e, is_table=False))
+        raise _target_refusal(model.task)
 
 
-def _further_obstacles(e: Experiment, is_table: bool) -> str:
-    """A paragraph on whatever else would keep the next export from stating its epsilon, with the change for all."""
-    problems: Sequence[Problem] = problems_once_declared(e, is_table) if has_file(e) else []
-    problems = [*problems, *[SEEDED] * (has_file(e) and not e._has_secret_noise)]
-    if not problems:
-        return "\n\nGive the same task to any run that you compare it with." if has_file(e) else ""
-    changes = {name: value for problem in problems for change in problem.changes[:1] for name, value in change.items()}
-    code = "".join(f", {name}={'fl.' * (name == 'partition')}{value!r}" for name, value in changes.items())
-    others = joined([problem for problem in problems if not problem.changes])[1]
-    fix = f"{others}{', and ' * bool(others)}make this change, also in any run that you compare it with"
-    return (
-        f"\n\nThe export would then still state no ε, because {joined(problems)[0]}. So {fix}:\n\n"
-        f"experiment = experiment.changed(task=task{code})"
-    )
-
-
-def _has_rows(task: Any) -> bool:
-    """Whether the task's arrays are here, or can be read from its files."""
-    with suppress(BadInput):
-        if isinstance(task, Arrays):
-            rows_of(task)
-    return isinstance(task, Arrays) and has_rows(task)
-
-
-def _table_refusal(task: Arrays, preparation: Preparation, e: Experiment) -> BadInput:
+def _table_refusal(task: Arrays, stored: Mapping[str, Any], protects_clients: bool) -> BadInput:
     refused = REFUSED.format("the exact scales and categories of your table")
-    _has_rows(task)
     try:
-        proposal = propose(task, preparation, protects_clients=e.privatise is not None)
+        proposal = propose(task, stored, protects_clients)
     except BadInput as error:
         return BadInput(f"{refused} {error}")
     code = f"schema = {schema_code(proposal.schema)}\ntask = {reader_call(task, 'schema')}"
     advice = " ".join([CHECK, *proposal.notes])
-    text = f"{refused} Declare public ones in a schema, and train again:\n\n{code}\n\n{advice}"
-    return Undeclared(text + _further_obstacles(e, is_table=True), proposal)
+    return Undeclared(f"{refused} Declare public ones in a schema, and train again:\n\n{code}\n\n{advice}", proposal)
 
 
-def _refuse_pooled_scales(e: Experiment, preparation: Preparation) -> None:
-    """Real sites tell only means and deviations, which one person can decide. So those scales are left blank."""
-    task: Any = e.task
-    if not (unscaled := task.table.unscaled if task.at_sites else task.undeclared_scales):
+def _refuse_pooled_scales(task: Any, stored: Mapping[str, Any]) -> None:
+    if not (unscaled := {*(task.table.unscaled if task.at_sites else task.undeclared_scales)}):
         return
     schema = task.table if task.at_sites else given_schema(task)
-    coarse = coarse_scales(task, preparation) if _has_rows(task) else {}
-    numbers = dict(schema.numbers if schema else ()) | {name: coarse.get(name) for name in unscaled}
+    columns = [c for c in stored["columns"] if c["sort"] != "text"]
+    numbers = {c["name"]: scale_of(c, is_rounded=c["name"] in unscaled) for c in columns}
     refused = REFUSED.format("the exact mean and standard deviation of each column without a declared scale")
     place = "the schema of a new study" if task.at_sites else "the schema"
-    advice = CHECK if coarse else "Fill in a mean and a standard deviation that anyone may know."
-    text = f"{refused} Declare all scales in {place}, and train again:\n\n{numbers_code(numbers)}\n\n{advice}"
+    text = f"{refused} Declare all scales in {place}, and train again:\n\n{numbers_code(numbers)}\n\n{CHECK}"
     fields: dict[str, Any] = {**dict(schema or {}), "numbers": numbers}
-    proposal = Proposal(Schema(**fields), []) if schema and coarse else None
-    raise Undeclared(text + _further_obstacles(e, is_table=True), proposal)
+    raise Undeclared(text, Proposal(Schema(**fields), []) if schema else None)
 
 
-def _target_refusal(task: Any) -> str:
-    example, advice = "(y - mean) / std", ""
-    if _has_rows(task):
-        mean, deviation = (each[0] if len(each) == 1 else [*each] for each in zip(*target_scales(task), strict=True))
-        example, advice = f"(y - {mean}) / {deviation}", f" {CHECK}"
-    return (
+def _target_refusal(task: Any) -> BadInput:
+    means, deviations = zip(*map(rounded, task.target_mean, task.target_std), strict=True)
+    mean, deviation = (each[0] if len(each) == 1 else [*each] for each in (means, deviations))
+    return BadInput(
         f"{REFUSED.format('the exact mean and standard deviation of the targets')} Scale them yourself with public "
-        f"values, as in {example}, pass scale_targets=False to the reader, and train again.{advice}"
+        f"values, as in (y - {mean}) / {deviation}, pass scale_targets=False to the reader, and train again. {CHECK}"
     )

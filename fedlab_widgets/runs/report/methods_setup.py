@@ -65,7 +65,7 @@ def _partition(e: Experiment, start: Started, clients: int | None) -> Iterator[s
 
 
 def _roles(run: StoredRun, start: Started) -> Iterator[str]:
-    roles: Any = preparation.roles if (preparation := run._folder.preparation()) else {}
+    roles = (run._folder.schema() or {}).get("roles", {})
     for role, called in {"outcome": "target", "sensitive": "sensitive attribute"}.items():
         if columns := roles.get(role):
             yield f"The {called} was “{columns if isinstance(columns, str) else ', '.join(columns)}”."

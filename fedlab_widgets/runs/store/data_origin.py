@@ -80,15 +80,11 @@ def _reread(task: arrays.Arrays, folder: Path) -> None:
 
 
 def _gives_samples(read: Callable[..., Any], task: arrays.Arrays) -> bool:
-    """Whether a reader's call gives a task's samples, if need be with what 0.10 did instead of refusing."""
-    from ...readers.frames.roles import WhichID  # arrays need none of the table readers
-
+    """Whether a reader's call gives a task's samples, if need be with an encoding that 0.10 has guessed."""
     try:
         return arrays.same_samples(read(), task)
-    except WhichID:
-        return arrays.same_samples(read(split_by_id=False), task)
     except NotUnicode:
-        for decoder in decoders_for(arrays.stored_preparation(task)):
+        for decoder in decoders_for(arrays.STORED_SCHEMAS.get(task.sha256, dict)() or {}):
             with suppress(BadInput):
                 if arrays.same_samples(read(encoding=decoder), task):
                     return True

@@ -20,10 +20,10 @@ import stat
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import Any, BinaryIO
 
 import torch
-from pydantic import TypeAdapter, ValidationError
+from pydantic import ValidationError
 from safetensors import SafetensorError
 
 from ...core import tensor_file
@@ -46,9 +46,6 @@ from .external_files import EXTERNAL, external_record
 from .folder_lock import ABOUT_WRITER, WRITER, locked, new_folder, writing_to
 from .private_folder import GITIGNORE, is_confidential, make_folder, refuse_kept_samples
 from .shared_files import write_once
-
-if TYPE_CHECKING:
-    from ...readers.tables.preparation import Preparation
 
 SPEC, EVENTS, SNAPSHOT, DATA, SOURCES, COLUMNS, ABOUT, BEST, INITIAL, PARENT, ORIGIN, VALUES, _ = FILES = (
     "spec.json", "events.jsonl", "snapshot.safetensors", "data.safetensors", "sources.json", "columns.json",
@@ -89,8 +86,8 @@ class RunFolder:
             self.write(EXTERNAL, [json.dumps(external, indent=2).encode()])
         if isinstance(experiment.task, arrays.Arrays):
             self._record_data(experiment.task, near)
-        if preparation := type(experiment.task).preparation(experiment.task):
-            self.write(COLUMNS, [json.dumps(preparation.to_json(), ensure_ascii=False).encode()])
+        if schema := type(experiment.task).table_schema(experiment.task):
+            self.write(COLUMNS, [json.dumps(schema, ensure_ascii=False).encode()])
         if sources := _sources(experiment):
             self.write(SOURCES, [json.dumps(sources, indent=2).encode()])
         keep_initial_weights(self, experiment, near)
@@ -172,7 +169,7 @@ class RunFolder:
             from .data_origin import read_on_demand
 
             read_on_demand(experiment.task, self.path)
-            arrays.STORED_PREPARATIONS[experiment.task.sha256] = RunFolder(self.path.absolute()).preparation
+            arrays.STORED_SCHEMAS[experiment.task.sha256] = RunFolder(self.path.absolute()).schema
         return experiment
 
     def about(self) -> About:
@@ -214,17 +211,18 @@ class RunFolder:
                            "other program has it open") from None
         return others
 
-    def preparation(self) -> Preparation | None:
+    def columns(self) -> list[dict] | None:
+        """What was learnt of the columns of a frame; None where the rows came otherwise."""
+        return schema["columns"] if (schema := self.schema()) else None
+
+    def schema(self) -> dict[str, Any] | None:
         """How the training table was read and turned into features; None if the data were not a table."""
         if not (self.path / COLUMNS).is_file():
             return None
-        from ...readers.tables.preparation import Preparation  # loads the table readers, which other runs do not need
+        from ...readers.tables import stored_schema  # loads the table readers, which other runs do not need
 
-        raw = self._read(COLUMNS)
-        if raw.lstrip().startswith(b"["):   # up to 0.4, it was the list of columns alone
-            raw = b'{"columns": %s}' % raw
         try:
-            return TypeAdapter(Preparation).validate_json(raw)
+            return stored_schema.parse(self._read(COLUMNS))
         except ValidationError as error:
             where, why = error.errors()[0]["loc"], error.errors()[0]["msg"]
             raise BadInput(f"{self.path / COLUMNS} is damaged ({'.'.join(map(str, where))}: {why}); restore it from a "
@@ -260,8 +258,8 @@ class RunFolder:
             raise BadInput(f"{self.path / DATA} is damaged ({error}); restore it from a copy, or delete it and call "
                            f"{located_call(task, self.path)} first") from None
         array_store.keep(task.sha256, {name: t.clone().numpy() for name, t in tensors.items()})
-        if preparation := self.preparation():
-            arrays.put_preparation(task, preparation)
+        if schema := self.schema():
+            arrays.put_schema(task, schema)
         return arrays.hold(task)
 
     def record(self, event: Event) -> None:

@@ -42,7 +42,7 @@ from ...core.version import revision_of
 from ...engine.build_world import rows_of
 from ...engine.metrics.early_stopping import ON_VALIDATION, Monitor, selects_model
 from ...experiments.experiment import VALIDATION, Experiment
-from ...parts.net.torch_module import TRAINED_ON, Training
+from ...parts.net.torch_module import TRAINED_ON
 from ...parts.partition.natural import client_names
 from ...parts.task.arrays import has_rows
 from ...stored.revisions import Change
@@ -344,8 +344,7 @@ class StoredRun:
         from .trained_model import with_target_units  # a run that is only trained does not need it
 
         model = with_target_units(model, self.experiment, self._intact_events())
-        fingerprint, preparation = dict(self.experiment.task).get("sha256", ""), self._folder.preparation()
-        TRAINED_ON[model] = Training(str(self.path), fingerprint, preparation.columns if preparation else ())
+        TRAINED_ON[model] = dict(self.experiment.task).get("sha256", "")
         return model
 
     def _model_as_trained(

@@ -71,11 +71,10 @@ def offer_labels(control: w.Dropdown, labels: Sequence[Any]) -> None:
     offer(control, labels, None if evident is None else labels[evident], none=True, called="Choose…")
 
 
-def offer_splits(control: w.Dropdown, columns: Sequence[Any], has_persons: bool = False) -> None:
+def offer_splits(control: w.Dropdown, columns: Sequence[Any]) -> None:
     """Offer a random split, and one by each column as times or IDs. A value holds the reader's argument as a pair."""
     ways = [(f"By {way}: {name}", ((f"split_by_{way.lower()}", name),)) for way in ("time", "ID") for name in columns]
-    first = [("By person", ()), ("Random", (("split_by_id", False),))] if has_persons else [("Random", ())]
-    control.options = [*first, *ways]
+    control.options = [("Random", ()), *ways]
     control.value = ()
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from ...core.errors import BadInput
 from ...disparity.pid import FEW_GROUPS
 from ...readers.samples.target_kind import target_kind
-from ...readers.tables.frame_columns import counts_rows, sort_of, values_of, words_in
+from ...readers.tables.frame_columns import counts_rows, kind_of, values_of, words_in
 from ...readers.tables.person_columns import identifies_persons
 from ...readers.tables.table import Table
 
@@ -72,7 +72,7 @@ def to_leave_out(frame: pd.DataFrame) -> list:
 
 def _is_id(column: pd.Series) -> bool:
     try:
-        sort = sort_of(column)
+        sort = kind_of(column).sort
     except BadInput:
         return True
     if sort != "number" or column.dtype.kind not in "iu" or not column.is_unique:

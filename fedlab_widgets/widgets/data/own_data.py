@@ -17,11 +17,11 @@ from ...parts.partition.base import Partition
 from ...parts.partition.natural import Natural
 from ...parts.task.arrays import Arrays
 from ...parts.task.frame import from_table, made_by
+from ...parts.task.frame_plan import plan
+from ...parts.task.frame_roles import personal_columns
 from ...parts.task.interactions import from_interactions
 from ...parts.task.origin import read_from
 from ...readers.features import TEXT_BACKBONE
-from ...readers.frames.plan import plan
-from ...readers.frames.roles import owners_of, person_ids, personal_columns
 from ...stored import earlier_tables
 from ..kit.explain import explained
 from ..kit.field_types import NOTHING
@@ -202,7 +202,7 @@ class YourFile(w.VBox):
         unused = [files] if files is not None and chosen(self.client) is None else []
         split = dict(self.split.value)
         taken = (chosen(self.outcome), *map(chosen, (self.sensitive, self.intersect, self.client)),
-                 *split.values())
+                 split.get("split_by_id"))
         ticked = [c for c, box in self.leave_out.items() if box.value and c not in self._personal]
         unticked = tuple(c for c in self._suggested if not self.leave_out[c].value and c not in taken)
         return {"outcome": chosen(self.outcome), **target, **split, **({"include": unticked} if unticked else {}),
@@ -223,12 +223,9 @@ class YourFile(w.VBox):
             self.outcome.options = [("Choose…", UNCHOSEN), *columns, ("none", NOTHING)]
             self.outcome.value = UNCHOSEN
             self.kind.value = "classification"
-            table = self.chooser.table
-            ids = person_ids(table)
-            offer_splits(self.split, frame.columns, has_persons=bool(ids))
-            self._personal = personal_columns(table, [c for c in frame.columns if c != files], owners_of(table, ids))
-            ticked = {*guess_columns.to_leave_out(frame), *self._personal} - {files}
-            self._suggested = suggested = [c for c in frame.columns if c in ticked]
+            offer_splits(self.split, frame.columns)
+            self._suggested = suggested = [c for c in guess_columns.to_leave_out(frame) if c != files]
+            self._personal = [*personal_columns(self.chooser.table)]
             old = tuple(self.leave_out.values())
             self.leave_out = {c: w.Checkbox(c in suggested, description=str(c), indent=False, layout=self.wide)
                               for c in frame.columns if c != files}
@@ -306,9 +303,9 @@ class YourFile(w.VBox):
             return f"<p>{html.escape(self.plan)}</p>"
         if self._ranks:
             return f"<p>{html.escape(str(self.plan.report))} Each user is a client.</p>"
-        p, tables, notes = self.plan.rows, [], []
+        p, tables, notes = self.plan.layout.rows, [], []
         said = [self.plan.report.text()]
-        outcome, group, client = self.outcome.label, self.plan.roles.sensitive, chosen(self.client)
+        outcome, group, client = self.outcome.label, self.plan.layout.roles.sensitive, chosen(self.client)
         by_outcome = data_html.means if p.kind == "regression" else data_html.counts
         if client is not None and group is not None and p.kind != "regression":
             tables.append(data_html.counts(p.client, p.group, str(client), str(group)))

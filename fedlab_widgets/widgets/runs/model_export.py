@@ -12,13 +12,11 @@ from zipfile import ZIP_DEFLATED, ZipFile
 import ipywidgets as w
 
 from ...core.errors import BadInput
-from ...core.language import translate
 from ...core.user_files import free_path
 from ...parts.task.arrays import Arrays
 from ...parts.task.declaring import has_table
 from ...runs.export.undeclared import Undeclared
 from ...runs.run import Run
-from ...runs.store.run_folder import SPEC
 from ..data.file_chooser import Status
 from ..kit.download import content_link
 from ..kit.explain import explained
@@ -56,8 +54,6 @@ class ModelExport(w.VBox):
         """Export under a name that is free. Raises BadInput as `Run.save_model` does."""
         if (run := self.run) is None:
             raise BadInput("there is no run yet; press Start first")
-        if not (run.path / SPEC).exists():
-            raise BadInput(translate("That run no longer exists."))
         try:
             folder = run.save_model(free_path(run.path / "model"))
         except Undeclared as refusal:

@@ -155,6 +155,8 @@ DEPENDENT = [
     (TABLE.assign(timestamp=1.6e9 + np.arange(N)), {}, "split_by_time='timestamp'"),
     (TABLE.assign(year=np.tile(range(2010, 2020), 60)), {}, "split_by_time='year'"), (LAGS, {}, "split_by_time=True"),
     (TABLE.assign(week=np.arange(N) // 7), {}, "split_by_time='week'"),
+    (TABLE.assign(patientId=PEOPLE), {}, "split_by_id='patientId'"),
+    (TABLE.assign(scan_id=PEOPLE.astype(str)), {"exclude": ["scan_id"]}, "split_by_id='scan_id'"),
     (COPIES, {}, "split_by_id=True"), (COPIES[["x0", "x1", "y"]].assign(site=SITES[PEOPLE]), {}, "split_by_id=True"),
     (pd.concat([TABLE, TABLE[:90]]), {}, "split_by_id=True")]
 

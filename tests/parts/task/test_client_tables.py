@@ -7,7 +7,8 @@ import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.parts.task.arrays import rows_of
+from fedlab_widgets.parts.task.arrays import rows_of, schema_of
+from fedlab_widgets.readers.tables import table_schema
 
 
 def site(seed, n=20):
@@ -42,8 +43,8 @@ def test_files_of_any_form_give_the_task_of_the_joined_table(seed, tmp_path):
     for given in (tmp_path, paths, rng.sample(list(paths.values()), 3)):
         task = fl.from_file(given, "ill", sensitive="sex", name="sites", encoding="cp1252")
         assert task.clients == ("1.1", "1.10", "02") and task.sha256 == due.sha256
-    schema = task.preparation()
-    again = [schema.transform(schema.read(paths[name])) for name in task.clients]
+    schema = schema_of(task)
+    again = [table_schema.features(table_schema.read(paths[name], schema), schema) for name in task.clients]
     np.testing.assert_array_equal(np.concatenate(again), rows_of(task)["x"])
 
 
@@ -70,8 +71,8 @@ def test_clients_are_named_by_what_tells_their_files_apart(tmp_path, files, clie
 def test_one_file_settles_the_format_that_another_leaves_open(tmp_path):
     saved(tmp_path, **{"a.csv": "day;pay;y\n" + "13/02/2021;1.000,5;0\n" * 5,
                        "b.csv": "day;pay;y\n" + "01/03/2021;2.001;1\n" * 5})
-    day, pay = fl.from_file(tmp_path, "y").preparation().columns
-    assert day.deviation == 8 and pay.mean == (1000.5 + 2001) / 2
+    day, pay = schema_of(fl.from_file(tmp_path, "y"))["columns"]
+    assert day["deviation"] == 8 and pay["mean"] == (1000.5 + 2001) / 2
 
 
 @pytest.mark.parametrize("other, said", [

@@ -1,12 +1,11 @@
 """A file is read as Unicode or in the encoding that is named, and is otherwise refused."""
 
-from dataclasses import replace
-
 import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.decoding import Decoded, as_utf8
-from fedlab_widgets.parts.task.arrays import STORED_PREPARATIONS, same_samples
+from fedlab_widgets.parts.task.arrays import STORED_SCHEMAS, same_samples
+from fedlab_widgets.readers.tables import table_schema
 from fedlab_widgets.widgets.data.own_data import YourFile
 
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -30,7 +29,7 @@ def written(folder, encoding, name="a.csv", cities=None):
 
 
 def cities(task):
-    return [*task.preparation().columns[-1].values]
+    return task.table_schema()["columns"][-1]["values"]
 
 
 @pytest.mark.parametrize("encoding", CITIES)
@@ -40,7 +39,7 @@ def test_new_rows_may_have_the_encoding_of_training_or_unicode(encoding, tmp_pat
     assert cities(task) == sorted(CITIES[encoding])
     for new in (encoding, "utf-8", "utf-8-sig"):
         row = f"age,city\n20,{CITIES[encoding][0]}\n".encode(new)
-        assert task.preparation().read(row).city.tolist() == CITIES[encoding][:1]
+        assert table_schema.read(row, task.table_schema()).city.tolist() == CITIES[encoding][:1]
 
 
 def test_another_encoding_is_refused_with_the_file_and_a_remedy_that_suits_all_files(tmp_path):
@@ -59,7 +58,7 @@ def test_a_stored_run_finds_its_rows_by_the_encodings_that_it_recorded(guesses, 
     guessed = {file.read_bytes(): guess for file, guess in zip(files, guesses, strict=True)}
     stored = fl.from_file(tmp_path, "y", encoding=lambda raw: Decoded(raw.decode(guessed[raw]).encode(), guessed[raw]))
     assert "Genčve" in cities(stored)
-    monkeypatch.setitem(STORED_PREPARATIONS, stored.sha256, lambda: replace(stored.preparation(), lenient=False))
+    monkeypatch.setitem(STORED_SCHEMAS, stored.sha256, stored.table_schema)
     assert same_samples(fl.from_file(tmp_path, "y", encoding="cp1252"), stored)
 
 

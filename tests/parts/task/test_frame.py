@@ -8,7 +8,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.parts.task.arrays import rows_of
-from fedlab_widgets.readers.frames.plan import plan
+from fedlab_widgets.parts.task.frame_plan import plan
 from fedlab_widgets.readers.tables.read_table import load_table
 
 
@@ -130,7 +130,7 @@ def test_too_few_rows_and_too_many_texts():
     many = pd.DataFrame({"y": [0, 1] * 101, "town": [f"t{i // 2}" for i in range(202)]})
     with pytest.raises(fl.BadInput, match="'town' has 101 distinct text values .* at most 100"):
         fl.from_frame(many, "y")
-    assert fl.from_frame(many[:200], "y", test=0, include=["town"]).shape == (200, 100)
+    assert fl.from_frame(many[:200], "y", test=0).shape == (200, 100)
     assert len(fl.from_frame(many, "town").labels) == 101
     with pytest.raises(fl.BadInput, match="'town' has 101 distinct values .* like an ID"):
         fl.from_frame(many[1:], "town")
@@ -251,7 +251,7 @@ def test_a_run_without_its_rows_still_shows_and_says_how_to_go_on(tmp_path, fram
 
 def test_the_plan_is_what_is_made(frame):
     planned = plan(frame, "hired", sensitive="sex", client="site")
-    assert planned.report.features == ("age",) and planned.rows.client.each.tolist() == frame["site"].tolist()
+    assert planned.report.features == ("age",) and planned.layout.rows.client.each.tolist() == frame["site"].tolist()
 
 
 def test_long_ids_stay_apart():

@@ -7,6 +7,8 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.parts.task import array_store
+from fedlab_widgets.parts.task.arrays import schema_of
+from fedlab_widgets.readers.tables import table_schema
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 ROW = np.arange(120)
@@ -45,10 +47,10 @@ def test_the_held_out_rows_change_neither_the_schema_nor_the_training_samples(re
     task = read(TABLE)
     other = read(changed := with_other_held_out_rows(task))
     one, two = task.load(), other.load()
-    assert task.preparation() == other.preparation()
+    assert schema_of(task) == schema_of(other)
     assert torch.equal(one.x[one.training_rows], two.x[two.training_rows])
     assert torch.equal(one.y[one.training_rows], two.y[two.training_rows])
-    as_in_predict = other.preparation().transform(changed.iloc[two.test_index])
+    as_in_predict = table_schema.features(changed.iloc[two.test_index], schema_of(other))
     assert np.array_equal(two.test_x, as_in_predict) and not torch.equal(one.test_x, two.test_x)
 
 
@@ -89,8 +91,5 @@ def test_a_combined_group_is_found_by_its_columns_although_its_values_have_comma
     table = TABLE.assign(city=np.array(["a, b", "a"])[ROW % 2], zone=np.array(["c", "b, c", "007"])[ROW % 3])
     task = fl.from_frame(table, "y", sensitive=["city", "zone"], test=0)
     groups = [task.groups[code] for code in task.load().group]
-    assert task.preparation().spelled(table[:1], task.preparation().roles["sensitive"], task.groups) == groups[:1]
-    assert (
-        task.preparation().spelled(table[2:3].assign(zone=7), task.preparation().roles["sensitive"], task.groups)
-        == groups[2:3]
-    )
+    assert table_schema.role(table[:1], schema_of(task), "sensitive", task.groups) == groups[:1]
+    assert table_schema.role(table[2:3].assign(zone=7), schema_of(task), "sensitive", task.groups) == groups[2:3]

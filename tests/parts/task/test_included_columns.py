@@ -17,11 +17,10 @@ def test_only_the_included_column_is_kept(step):
     assert fl.from_frame(visits()[::step], "ill", include="patient_id").report.features == ("patient_id", "age")
 
 
-@pytest.mark.parametrize("role", ["client", "split_by_id"])
-def test_a_column_with_a_role_can_be_included_but_no_excluded_one(role):
-    assert "name" in fl.from_frame(visits(), "ill", include=["name"], **{role: "name"}).preparation().names
+@pytest.mark.parametrize("other", [{"exclude": ["name"]}, {"client": "name"}, {"split_by_id": "name"}])
+def test_a_column_with_another_use_is_refused(other):
     with pytest.raises(fl.BadInput, match="include"):
-        fl.from_frame(visits(), "ill", include=["name"], exclude=["name"])
+        fl.from_frame(visits(), "ill", include=["name"], **other)
 
 
 def test_unticking_a_column_in_the_lab_keeps_it():
@@ -35,7 +34,7 @@ def test_unticking_a_column_in_the_lab_keeps_it():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("options", "width"), [([], 1), (["--include", "name"], 25)])  # 24 of 30 persons train
+@pytest.mark.parametrize(("options", "width"), [([], 1), (["--include", "name"], 31)])
 def test_the_command_line_has_the_same_rule(tmp_path, options, width):
     visits().to_csv(table := tmp_path / "visits.csv", index=False)
     arguments = ["run", str(table), "--outcome", "ill", "--rounds", "1", "--out", str(tmp_path / "run"), *options]

@@ -90,8 +90,7 @@ def test_one_row_or_person_changes_the_whole_export_by_its_clipped_gradient_at_m
     def experiment(table):
         table.to_csv(tmp_path / "t.csv", index=False)
         declared = schema(**fields, id="patient" if unit == "person" else None)
-        by_row = {"split_by_id": False} if unit == "sample" else {}
-        task = fl.from_file(tmp_path / "t.csv", schema=declared, client=client, **by_row)
+        task = fl.from_file(tmp_path / "t.csv", schema=declared, client=client)
         return fl.Experiment(task=task, net=fl.Logistic(), local=secret(unit), rounds=1)
 
     whole = experiment(TABLE)
@@ -132,7 +131,6 @@ def values(table, arguments):
 
 
 def from_frame(table, _, group=None, **arguments):
-    arguments.setdefault("split_by_id", False)
     return fl.from_frame(table, schema=schema(**GROUPS if group else {}), **arguments)
 
 
@@ -238,8 +236,8 @@ def test_a_schema_gives_the_test_set_and_the_features_of_simulated_sites(tmp_pat
     files = {site: tmp_path / f"{site}.csv" for site in TABLE.site.unique()}
     for site, file in files.items():
         TABLE[TABLE.site == site].to_csv(file, index=False, sep=";", decimal=",")
-    tasks = fl.Sites.simulated(files, declared), fl.from_file(files, schema=declared, split_by_id=False)
-    tasks += (fl.from_frame(TABLE, schema=declared, client="site", split_by_id=False),)
+    tasks = fl.Sites.simulated(files, declared), fl.from_file(files, schema=declared)
+    tasks += (fl.from_frame(TABLE, schema=declared, client="site"),)
     tested = [Counter(map(tuple, task.load().test_x.tolist())) for task in tasks]
     assert tested[0] == tested[1] == tested[2] and len({task.shape for task in tasks}) == 1
 

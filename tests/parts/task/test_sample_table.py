@@ -318,8 +318,9 @@ def test_rows_without_an_image_and_images_without_a_row_are_left_out(folder, ref
 
 
 def test_a_table_that_repeats_ids_asks_for_a_split_by_them(folder):
-    _, said = warnings_of(lambda: from_folder(TABLE, "ill", folder))
-    assert sum("split_by_id='patient'" in text for text in said) == 1
+    for read in (from_folder, lambda table, target, _: fl.from_frame(table.drop(columns="day"), target)):
+        _, said = warnings_of(lambda read=read: read(TABLE, "ill", folder))
+        assert sum("split_by_id='patient'" in text for text in said) == 1
 
 
 def test_pixels_of_8_bits_are_scaled_like_their_files(folder, tmp_path):

@@ -8,7 +8,8 @@ from torch import nn
 from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
-from fedlab_widgets.parts.task.arrays import STORED_PREPARATIONS, rows_of, same_data, same_samples
+from fedlab_widgets.parts.task.arrays import STORED_SCHEMAS, rows_of, same_data, same_samples
+from fedlab_widgets.readers.tables import table_schema
 from fedlab_widgets.widgets.data.guess_columns import task_kind
 
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -95,15 +96,15 @@ def test_one_unit_gives_the_clean_result(form, values, tmp_path):
     for task in (fl.from_frame(written, "y"), fl.from_file(tmp_path / "a.csv", "y", name=due.title)):
         assert task.sha256 == due.sha256
         for new in (written[:1], clean[:1]):
-            assert task.preparation().transform(new) == pytest.approx(rows_of(due)["x"][:1])
+            assert table_schema.features(new, task.table_schema()) == pytest.approx(rows_of(due)["x"][:1])
         with pytest.raises(fl.BadInput, match="'size' contains '3.1 €/cm'"):
-            task.preparation().transform(table([*cells[1:], "3.1 €/cm"]))
+            table_schema.features(table([*cells[1:], "3.1 €/cm"]), task.table_schema())
 
 
 def test_runs_that_took_measurements_for_categories_find_their_samples(monkeypatch):
     frame = table([f"{value} mm" for value in LENGTHS], LENGTHS)
     stored = fl.from_frame(frame.astype({"size": "category"}), "y", kind="classification")
-    monkeypatch.setitem(STORED_PREPARATIONS, stored.sha256, stored.preparation)
+    monkeypatch.setitem(STORED_SCHEMAS, stored.sha256, stored.table_schema)
     task = fl.from_frame(frame, "y")
     assert (task.kind, task.shape[1]) == ("regression", 1) and same_samples(task, stored)
 

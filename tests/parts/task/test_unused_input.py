@@ -5,7 +5,8 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.parts.task.arrays import rows_of
+from fedlab_widgets.parts.task.arrays import rows_of, schema_of
+from fedlab_widgets.readers.tables import table_schema
 from fedlab_widgets.readers.tables.read_table import load_table
 
 ROWS = [[i, "ab"[i % 2], i / 4] for i in range(12)]
@@ -22,7 +23,7 @@ def test_double_colons_and_closing_semicolons(between, ends, header, newline, tm
     names = None if header else ["x", "y", "z"]
     assert load_table(path, names=names).frame.to_numpy().tolist() == ROWS
     task = fl.from_file(path, "y", names=names)
-    again = task.preparation().transform(task.preparation().read(path))
+    again = table_schema.features(table_schema.read(path, schema_of(task)), schema_of(task))
     assert (again == rows_of(task)["x"]).all()
 
 

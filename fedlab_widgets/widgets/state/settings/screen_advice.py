@@ -23,8 +23,6 @@ ON_SCREEN: Wordings = {
     "data": "load the file again with “Your file…” in the Dataset menu, or run the cell that reads the data",
     "split_by_time": "choose “By time” under Test split, unless the samples are independent",
     "split_by_id": "choose “By ID” under Test split, unless the samples are independent",
-    "random split": "choose “Random” under Test split",
-    "which ID": "choose its “By ID” under Test split, or “Random” if the samples are independent",
     "exclude": "tick {columns} under Exclude",
     "include": "untick {columns} under Exclude",
     "texts": "set Task to Text classification",

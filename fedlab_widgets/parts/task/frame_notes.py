@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -12,103 +11,38 @@ from ...core.advice import advice
 from ...core.data.favourable import NO, YES
 from ...core.identifiers import NUMBER, alike
 from ...core.text import listed
-from .. import splits
-from ..report import Report
-from ..samples.leaks import column_signs, has_windows, leak_note
-from ..samples.sample_keys import is_given, spelling_notes
-from ..samples.sample_table import ungrouped_note
-from ..tables import party_tables
-from ..tables.columns import categories_of
-from ..tables.frame_columns import Values
-from ..tables.role_columns import SOME, left_out_sentences
-from ..tables.scale_check import mismatches_by_source
-from ..tables.table import Table
-from ..unlabelled import marker_notes
-from .roles import SPLIT_BY, Request, Roles
-from .rows import FrameRows, named_values
+from ...readers import splits
+from ...readers.samples.leaks import column_signs, has_windows, leak_note
+from ...readers.samples.sample_keys import is_given, spelling_notes
+from ...readers.tables.frame_columns import Kind, Values
+from ...readers.tables.scale_check import mismatches_by_source
+from ...readers.tables.table import Table
+from ...readers.unlabelled import marker_notes
+from .frame_roles import SPLIT_BY, Request, Roles
+from .frame_rows import FrameRows, named_values
+from .table_encoding import ungrouped_note
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import
 
 
-@dataclass(frozen=True)
-class FrameReport(Report):
-    """What became of a frame. dropped: rows by reason. features: their names. missing: gaps in all rows read, by column
-    (those without are left out). unused: columns that make no feature, each with the reason. clients: their names in
-    the order of the numbers that they go by in a run. notes: how open values were read, in sentences. matches: for
-    joined tables, each party's counts of IDs."""
-
-    rows_read: int
-    rows_used: int
-    dropped: dict[str, int]
-    features: tuple[str, ...]
-    missing: dict[str, int]
-    unused: dict[str, str]
-    clients: tuple[str, ...] = ()
-    notes: tuple[str, ...] = ()
-    matches: dict[str, party_tables.Matches] | None = None
-    validation_rows: int = 0  # selected by a mask, and not counted in rows_used
-    unseen: tuple[str, ...] = ()  # the columns with categories that only test rows have
-    how_read: str = ""  # a sentence on the kind of target
-    suspected: tuple[str, ...] = ()  # the unused columns that seem to identify persons or to number the rows
-
-    def text(self) -> str:
-        features = f"Features from the other columns: {len(self.features):,}."
-        said = [*self._on_rows(), features, *self._on_columns(self.unused), *filter(None, [self.how_read])]
-        if self.clients:
-            named = ", ".join(
-                f"{i} {name!r}" if name[:1].isdigit() else f"{i} {name}" for i, name in enumerate(self.clients[:SOME])
-            )
-            said += [f"Clients are numbered: {named}{', …' if len(self.clients) > SOME else ''}."]
-        return " ".join(said)
-
-    def aloud(self) -> str:
-        """What must not happen in silence: rows and columns left out, open values. "" where nothing did."""
-        if not (self.notes or self.dropped or self.suspected):
-            return ""
-        return " ".join([*self._on_rows(), *self._on_columns(self.suspected)])
-
-    def _on_rows(self) -> list[str]:
-        said = [f"{self.rows_read:,} rows were read and {self.rows_used:,} are used."]
-        said += [f"Another {self.validation_rows:,} are the validation set."] if self.validation_rows else []
-        said += left_out_sentences(self.dropped)
-        return said + [f"Party {party} has {counts}." for party, counts in (self.matches or {}).items()]
-
-    def _on_columns(self, unused: Iterable[str]) -> list[str]:
-        said = [f"Column {name} is not used: {self.unused[name]}." for name in unused]
-        said += [f"Column {name} has values in the test set that no training row has." for name in self.unseen]
-        return said + [f"{note[:1].upper()}{note[1:]}." for note in self.notes]
-
-
 def frame_notes(
-    table: Table, request: Request, roles: Roles, rows: FrameRows, sorts: Mapping[Any, str]
+    table: Table, request: Request, roles: Roles, rows: FrameRows, kinds: Mapping[Any, Kind]
 ) -> Iterator[str]:
-    """The notes of the report. `sorts` are those of the columns that can make features."""
+    """The notes of the report. `kinds` are those of the columns that can make features, in all used rows."""
     numeric_outcomes = [] if rows.kind == "classification" else roles.outcomes
     yield from (*table.notes, *roles.held_out.notes)
-    if roles.person is not None:
-        yield person_note(roles.person)
     yield from (note for name, note in table.column_notes.items() if name in (*roles.others, *numeric_outcomes))
     yield from _role_notes(table, request, roles, rows)
-    for name, sort in sorts.items():
-        if sort == "text":
-            yield from alike(
-                name,
-                [*categories_of(rows.frame[name]), *rows.unlabelled_rows[name].dropna().astype(str).unique()],
-                most=1,
-            )
+    for name, kind in kinds.items():
+        if kind.values:
+            yield from alike(name, [*kind.values, *rows.unlabelled_rows[name].dropna().astype(str).unique()], most=1)
     if table.client is not None:
-        yield from mismatches_by_source(rows.frame, table.client, [*sorts, *numeric_outcomes])
-    if spare := rows.spare([*sorts], request.missing).sum():
+        yield from mismatches_by_source(rows.frame, table.client, [*kinds, *numeric_outcomes])
+    if spare := rows.spare([*kinds], request.missing).sum():
         yield f"semi-supervised methods can use {spare:,} of the rows without an outcome"
     if not isinstance(ids := roles.split_by["split_by_id"], bool | None):
         yield from spelling_notes(ids[rows.used.mask])
-
-
-def person_note(name: Any) -> str:
-    """That the reader has split by a column of its own accord."""
-    fix = advice("random split", "pass split_by_id=False")
-    return f"column {name!r} repeats persons' IDs, so each person's rows stay together (to split at random, {fix})"
 
 
 def split_warnings(
