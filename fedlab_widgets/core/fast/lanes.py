@@ -230,7 +230,7 @@ class Lanes:
             self._give_up("the model or the loss cannot be recorded as a CUDA graph")
             return False
         # A graph may read a tensor in a variable, which must not be freed if the user assigns another.
-        code = getattr(self.world.task, "functions", ()), type(self.world.task), self.world.net
+        code = *self.world.task._loss_code, self.world.net
         self._variables = self._variables or Sampler().reachable(code, 5000, (CodeType,))
         return True
 

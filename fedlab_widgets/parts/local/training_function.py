@@ -17,10 +17,10 @@ from ...core.user_code import client_state
 from ...core.user_code.signatures import accepts
 from ...core.user_code.user_function import UserFunction
 from ...core.world import World
-from ..method.observed_steps import ObservedSteps
 from .base import Local
 from .client import Client, Values, checked_weights, returned_metrics
 from .client_batches import ClientBatches, ClientLoader
+from .observed_steps import ObservedSteps
 from .plain_loop import client_by_client
 
 DEFAULT_BATCH = 32

@@ -11,10 +11,10 @@ from torch import Tensor
 
 from ...core.spec.auto import auto_names
 from ..local.corrected import effective_steps
+from ..local.observed_steps import ObservedSteps, groups_of
 from ..local.optimiser import Loss
 from ..local.plain_loop import ClientRound
 from ..local.private_settings import without_noise
-from .observed_steps import ObservedSteps, groups_of
 from .private_training import minimise_privately
 
 CURRENT: ContextVar[HookCall | None] = ContextVar("hook call", default=None)

@@ -106,6 +106,10 @@ class Supervised(Classification):
         return Functions() if self.objective is None else self.objective.value
 
     @property
+    def _loss_code(self) -> tuple[Any, ...]:
+        return self.functions, type(self)
+
+    @property
     def by_cross_entropy(self) -> bool:
         loss = self.functions.loss
         return (self.kind == "classification" and not self._overrides_loss and not self.probabilities
